@@ -9,12 +9,12 @@ The second table has registers with repeated values, crashed clients or wrong an
 one (``--objects``) all objects that Porcupine has a model of, too. ``check`` judges them, as users
 do, from columns in memory, as the reader of large files makes them. There are two times: one until
 the verdict, and one that includes the explanation of a violation, because Porcupine explains
-nothing.
+nothing. ``--files MODEL FILE ...`` measures recorded histories in the same way.
 
 ``--porcupine`` needs Go. It lets https://github.com/anishathalye/porcupine judge each of these
 histories, too, by the same model, from its operations in memory to the verdict, on one core
-(``GOMAXPROCS=1``) and with 10 GB. Both checkers judge another history first, to warm up, and get
-``--limit`` CPU seconds.
+(``GOMAXPROCS=1``) and with 10 GB. Both checkers get ``--limit`` CPU seconds. Neither the start of a
+program nor the loading of kernels is timed.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import MappingProxyType
-from typing import Final, TypeAlias, assert_never
+from typing import Final, TypeAlias
 from unittest.mock import patch
 
 import numpy as np
@@ -60,8 +60,10 @@ from hearsay.checker.linearizability.answer import Answer, Linearizable
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.near_linear.base import Clash, Rows
 from hearsay.checker.linearizability.near_linear.choose import dispatch_all
-from hearsay.checker.models.catalogue import MODELS
+from hearsay.checker.models.catalogue import FORMS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
+from hearsay.harness.compile_kernels import compile_kernels
+from hearsay.histories.formats.read import read_history
 from hearsay.histories.formats.syntax.journal_columns import scan_journal
 from hearsay.histories.history import History
 
@@ -110,12 +112,10 @@ _SHORT_S: Final = 0.02
 class Prepared:
     """A history in memory and how to judge it.
 
-    ``history`` is given with its model if Porcupine can judge it, too.  Then ``judge`` leaves out
-    the explanation, and ``explain`` judges with it.
+    ``history`` is given with its model if Porcupine can judge it, too.
     """
 
     judge: Judge
-    explain: Judge | None = None
     model: str = ""
     history: History | None = None
 
@@ -149,33 +149,32 @@ def in_columns(history: History) -> History:
 
 
 def _checked(case: Case, limit: float) -> Prepare:
-    """Prepare a history of ``case``. Its judge returns ``None`` if the verdict is wrong."""
+    """Prepare a history of ``case``."""
 
     def prepare(ops: int) -> Prepared:
-        history = in_columns(object_history(dataclasses.replace(case, ops=ops), seed=1))
-
-        def judge() -> Verdict | None:
-            end = time.process_time() + limit
-            budget = Budget(deadline=lambda: time.process_time() > end)
-            verdict = checking.check(history, MODELS[case.model](None), budget=budget)
-            match case.fault:
-                case Fault.NOTHING:
-                    return None if isinstance(verdict, Invalid) else verdict
-                case Fault.MADE_UP | Fault.STALE | Fault.WORN_OUT:
-                    return None if isinstance(verdict, Valid) else verdict
-                case Fault.MIXED_UP:
-                    return verdict
-                case _:
-                    assert_never(case.fault)
-
-        def judge_only() -> Verdict | None:
-            found = Anomaly(kind=KIND, source=SOURCE, evidence=(0,), explanation="left out")
-            with patch.object(checking, "explain", lambda *_, **__: found):
-                return judge()
-
-        return Prepared(judge_only, judge, case.model, history)
+        history = object_history(dataclasses.replace(case, ops=ops), seed=1)
+        wrong = {Fault.NOTHING: Invalid, Fault.MIXED_UP: None}.get(case.fault, Valid)
+        return _prepared(history, case.model, limit, wrong)
 
     return prepare
+
+
+def _recorded(path: Path, model: str, limit: float) -> Prepare:
+    """Prepare the history in a file, whatever number of operations is asked for."""
+    return lambda _: _prepared(read_history(path, FORMS[model]).history, model, limit, None)
+
+
+def _prepared(history: History, model: str, limit: float, wrong: type | None) -> Prepared:
+    """Prepare a history whose judge returns ``None`` if the verdict has the type ``wrong``."""
+    history = in_columns(history)
+
+    def judge() -> Verdict | None:
+        end = time.process_time() + limit
+        budget = Budget(deadline=lambda: time.process_time() > end)
+        verdict = checking.check(history, MODELS[model](None), budget=budget)
+        return None if type(verdict) is wrong else verdict
+
+    return Prepared(judge, model, history)
 
 
 def _near_linear(make: Callable[[int], Run], model: str) -> Prepare:
@@ -251,13 +250,16 @@ def measure(
 
 
 def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float) -> Cost:
-    prepare(1000).judge()
+    found = Anomaly(kind=KIND, source=SOURCE, evidence=(0,), explanation="left out")
+    unexplained = patch.object(checking, "explain", lambda *_, **__: found)
+    with unexplained:
+        prepare(1000).judge()
     prepared = prepare(ops)
     before = _resident_bytes()
     best = math.inf
     right: object = None
     theirs: Timed | str | None = None
-    with ExitStack() as stack:
+    with unexplained, ExitStack() as stack:
         rival = None
         if program is not None and prepared.history is not None:
             rival = stack.enter_context(porcupine(program, prepared.model, prepared.history, limit))
@@ -271,8 +273,8 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
                 theirs = _better(theirs, rival.check())
     memory = max(_peak_bytes() - before, 0)
     explained = best
-    if prepared.explain is not None and isinstance(right, Invalid):
-        explained, _ = _timed(prepared.explain)
+    if isinstance(right, Invalid):
+        explained, _ = _timed(prepared.judge)
     return Cost(best, explained, memory, type(right).__name__, theirs)
 
 
@@ -294,21 +296,30 @@ def _better(one: Timed | str | None, other: Timed | str) -> Timed | str:
     return other
 
 
-def _check_all(cases: Sequence[Case], limit: float, *, beside_porcupine: bool) -> None:
+def _check_all(cases: Sequence[Case], program: Path | None, limit: float) -> None:
     """Print a table in Markdown, as in ``docs/linearizability.md``."""
-    columns = "model|operations|clients|crashed|values|answers|verdict|s|explained|MB|Porcupine s"
-    print(f"\n|{columns}|\n|{'---|' * (columns.count('|') + 1)}")
-    with TemporaryDirectory() as directory:
-        program = build(Path(directory)) if beside_porcupine else None
-        for case in cases:
-            cost = measure(_checked(case, limit), case.ops, program, limit)
-            print(
-                f"| {case.model} | {case.ops:,} | {case.clients} | {case.crashed:.1%} "
-                f"| {case.values or 'unique'} | {case.fault.value} | {cost.answer} "
-                f"| {cost.seconds:.4f} | {cost.explained:.3f} | {cost.memory / 1e6:.0f} "
-                f"| {_beside(cost)} |",
-                flush=True,
-            )
+    _print_head("model", "operations", "clients", "crashed", "values", "answers")
+    for case in cases:
+        cost = measure(_checked(case, limit), case.ops, program, limit)
+        size = f"{case.ops:,}", case.clients, f"{case.crashed:.1%}", case.values or "unique"
+        _print_row(cost, case.model, *size, case.fault.value)
+
+
+def _check_files(model: str, files: Sequence[str], program: Path | None, limit: float) -> None:
+    """Print a table in Markdown, with a row for each file."""
+    _print_head("file")
+    for path in map(Path, files):
+        _print_row(measure(_recorded(path, model, limit), 0, program, limit), path.name)
+
+
+def _print_head(*names: str) -> None:
+    columns = (*names, "verdict", "s", "explained", "MB", "Porcupine s")
+    print(f"\n|{'|'.join(columns)}|\n|{'---|' * len(columns)}", flush=True)
+
+
+def _print_row(cost: Cost, *case: object) -> None:
+    figures = f"{cost.seconds:.5f}", f"{cost.explained:.3f}", f"{cost.memory / 1e6:.0f}"
+    print("|", " | ".join(map(str, (*case, cost.answer, *figures, _beside(cost)))), "|", flush=True)
 
 
 def _beside(cost: Cost) -> str:
@@ -320,7 +331,7 @@ def _beside(cost: Cost) -> str:
         case Timed(seconds=seconds, is_valid=is_valid):
             known = {Valid.__name__: True, Invalid.__name__: False}
             assert known.get(cost.answer, is_valid) == is_valid, "Hearsay and Porcupine disagree"
-            return f"{seconds:.4f} ({seconds / cost.seconds:.1f})"
+            return f"{seconds:.5f} ({seconds / cost.seconds:.1f})"
 
 
 def _resident_bytes() -> int:
@@ -338,16 +349,23 @@ def main() -> None:
     parser.add_argument("--checked", action="store_true", help="print only the second table")
     parser.add_argument("--ops", type=int, default=1_000_000)
     parser.add_argument("--objects", action="store_true", help="print only the third table")
+    parser.add_argument("--files", nargs="+", metavar=("MODEL", "FILE"), help="judge only these")
     parser.add_argument("--limit", type=float, default=5.0, help="CPU seconds for each check")
     parser.add_argument("--porcupine", action="store_true", help="measure Porcupine, too")
     chosen = parser.parse_args()
     print(f"python {sys.version.split()[0]}, numpy {np.__version__}, {os.cpu_count()} cores")
-    if not chosen.checked and not chosen.objects:
-        _grow(chosen.names or tuple(CASES), chosen.ops)
-    if not chosen.names and not chosen.objects:
-        _check_all(CHECKED, chosen.limit, beside_porcupine=chosen.porcupine)
-    if not chosen.names and not chosen.checked:
-        _check_all(RACED, chosen.limit, beside_porcupine=chosen.porcupine)
+    compile_kernels()
+    with TemporaryDirectory() as directory:
+        program = build(Path(directory)) if chosen.porcupine else None
+        if chosen.files:
+            _check_files(chosen.files[0], chosen.files[1:], program, chosen.limit)
+            return
+        if not chosen.checked and not chosen.objects:
+            _grow(chosen.names or tuple(CASES), chosen.ops)
+        if not chosen.names and not chosen.objects:
+            _check_all(CHECKED, program, chosen.limit)
+        if not chosen.names and not chosen.checked:
+            _check_all(RACED, program, chosen.limit)
 
 
 def _grow(names: Sequence[str], ops: int) -> None:

@@ -1,13 +1,13 @@
-// Judges a history of one object with Porcupine.
+// Judges a history with Porcupine.
 //
 // Usage: judge MODEL FILE
 //
 // The file has one operation per line, as words between spaces: the name of the call,
-// what it expected, what it wrote, what it found, its client, when it was invoked and
-// when it returned.  A value is an integer, a text after an apostrophe, or "-" if there
-// is none.  An operation that may have happened or not returns "never".  After the word
-// "ready" each line of standard input asks for one more check; the answer is a line
-// with its CPU seconds and "true" or "false".
+// what it expected, what it wrote, what it found, its client, when it was invoked, when
+// it returned, and its key.  A value is an integer, an apostrophe and a text (escaped as
+// in a URL), or "-" if there is none.  An operation of unknown outcome returns "never".
+// After the word "ready" each line of standard input asks for one more check; the answer
+// is a line with its CPU seconds and "true" or "false".
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log"
 	"math"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -40,7 +41,7 @@ func operations(path string) []porcupine.Operation {
 		}
 		all = append(all, porcupine.Operation{
 			ClientId: int(number(fields[4])),
-			Input:    input{fields[0], valueOf(fields[1]), valueOf(fields[2])},
+			Input:    input{fields[0], valueOf(fields[7]), valueOf(fields[1]), valueOf(fields[2])},
 			Output:   output{fields[3] != "-", valueOf(fields[3])},
 			Call:     number(fields[5]),
 			Return:   returned,
@@ -57,7 +58,11 @@ func valueOf(word string) value {
 		return value{}
 	}
 	if word[0] == '\'' {
-		return value{text: word[1:]}
+		text, err := url.PathUnescape(word[1:])
+		if err != nil {
+			log.Fatal(err)
+		}
+		return value{text: text}
 	}
 	return value{number: int(number(word))}
 }

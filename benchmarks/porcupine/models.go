@@ -13,8 +13,8 @@ type value struct {
 }
 
 type input struct {
-	call               string
-	expected, argument value
+	call                    string
+	key, expected, argument value
 }
 
 type output struct {
@@ -28,8 +28,8 @@ const absent = -2
 // The names of the models are those of Hearsay. All states can be compared with ==.
 var models = map[string]porcupine.Model{
 	"cas-register": {Init: initially(absent), Step: register},
-	"kv":           {Init: initially(""), Step: text},
-	"set":          {Init: initially(false), Step: element, Partition: byElement},
+	"kv":           {Init: initially(""), Step: text, Partition: by(key)},
+	"set":          {Init: initially(false), Step: element, Partition: by(argument)},
 	"queue":        {Init: initially(""), Step: queue},
 	"stack":        {Init: initially(""), Step: stack},
 	"counter":      {Init: initially(0), Step: counter},
@@ -75,17 +75,23 @@ func element(state, in, out interface{}) (bool, interface{}) {
 	return right, there && asked.call != "remove"
 }
 
-func byElement(history []porcupine.Operation) [][]porcupine.Operation {
-	parts := map[int][]porcupine.Operation{}
-	for _, operation := range history {
-		element := operation.Input.(input).argument.number
-		parts[element] = append(parts[element], operation)
+func key(asked input) value      { return asked.key }
+func argument(asked input) value { return asked.argument }
+
+// by divides a history into the operations on each object.
+func by(object func(input) value) func([]porcupine.Operation) [][]porcupine.Operation {
+	return func(history []porcupine.Operation) [][]porcupine.Operation {
+		parts := map[value][]porcupine.Operation{}
+		for _, operation := range history {
+			name := object(operation.Input.(input))
+			parts[name] = append(parts[name], operation)
+		}
+		var all [][]porcupine.Operation
+		for _, part := range parts {
+			all = append(all, part)
+		}
+		return all
 	}
-	var all [][]porcupine.Operation
-	for _, part := range parts {
-		all = append(all, part)
-	}
-	return all
 }
 
 // A queue or a stack is the text of its elements, with eight bytes each.

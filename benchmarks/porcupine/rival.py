@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO, Final, assert_never
+from urllib.parse import quote
 
 from msgspec import Struct
 
@@ -140,7 +141,7 @@ def _lines(history: History) -> Iterator[str]:
             case _:
                 assert_never(op.outcome)
         words = (*_asked(op.call), found, str(op.process), str(op.invoked), returned)
-        yield " ".join(words) + "\n"
+        yield " ".join((*words, _word(op.call.key))) + "\n"
 
 
 def _asked(call: Call) -> tuple[str, str, str]:
@@ -162,7 +163,7 @@ def _word(value: Value) -> str:
         case None:
             return str(_ABSENT)
         case str():
-            return f"'{value}"
+            return f"'{quote(value)}"
         case int():
             return str(int(value))
         case _:
