@@ -1,4 +1,4 @@
-"""Headlines of anomalies, and the rules that they break, for people who know no papers."""
+"""Headlines of anomalies, and the rules that they break, in plain words."""
 
 from __future__ import annotations
 
@@ -176,7 +176,7 @@ class Headline:
 
 
 def headline_of(anomaly: Anomaly) -> Headline:
-    """Return the headline under which everybody shows ``anomaly``: terminal, files and pages."""
+    """Return the headline of ``anomaly``, as the terminal, files and pages all show it."""
     said = anomaly.headline or anomaly.explanation
     if said.partition(" ")[0].isalpha():  # "process", but not the name "n0".
         said = said[:1].upper() + said[1:]

@@ -1,4 +1,4 @@
-"""Check that each kind of call was answered at least once, and a read at the end of the run."""
+"""Check that each kind of call was answered at least once, and so was one of the final reads."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def check_answers(history: History) -> Verdict:
     """Return ``Inconclusive``, with the reason, if some kind of call was made but never answered.
 
     Such a run shows nothing about those calls, however many others succeeded.  The same holds if no
-    read was answered after every fault was healed: then nobody knows what is left.
+    read was answered after every fault was healed: then nobody knows which data survived.
     """
     called = Counter(type(op.call) for op in history.ops)
     answered = {type(op.call) for op in history.ops if isinstance(op.outcome, Ok)}

@@ -43,14 +43,14 @@ HANDS_OVER: Final = kinds_that(Effect.HANDS_OVER)
 LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
 """Faults that change nodes for good: nothing is expected of the cluster from then on."""
 TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
-"""Faults that may set a clock back.  A node then goes on waiting for a time that its clock had
-nearly reached before, so nothing is expected from then on, either."""
+"""Faults that may set a clock back.  The node's timers then fire late, so nothing is expected of
+the cluster from then on."""
 DOING_MAX: Final = 10_000_000_000
-"""The journal notes a fault of ``LEAVES_SCARS`` when it is done.  It may have begun to act up to
-this many nanoseconds earlier."""
+"""The journal records a fault of ``LEAVES_SCARS`` only once it has been injected.  It may have
+begun to act up to this many nanoseconds earlier."""
 
 WAITS_MIN: Final = 5
-"""The fewest time-outs to judge: so many random ones never all lie within 1 % of each other."""
+"""Judge at least this many time-outs: if random, they will not all be within 1 % of each other."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,9 +73,9 @@ class Patience:
 class Leadership:
     """The period [since, until] in which ``node`` led ``term``.
 
-    A trace does not tell when its node died.  So the node may have led on after ``until``, but not
-    after ``gone``.  Both are infinite if it still led when its trace ended.  ``ended`` tells
-    whether it stepped down, rather than stopped or died.
+    A trace does not tell when its node died.  So the node may have kept leading after ``until``,
+    but not after ``gone``.  Both are infinite if it still led when its trace ended.  ``ended``
+    tells whether it stepped down, rather than stopped or died.
     """
 
     node: str
@@ -100,7 +100,7 @@ def check_availability(
     5. Election time-outs are random: the nodes do not all wait equally long before they campaign.
     6. A node that campaigns without a pre-vote, because the leader asked it to, is elected.
 
-    Each rule is judged only where the cluster had ``patience`` enough to obey it.  Nothing is
+    Each rule is judged only where the cluster had as much time as ``patience`` allows.  Nothing is
     expected while faults of other kinds are active (lossy links, changes of the membership), nor
     after faults that leave lasting damage.
 
@@ -127,8 +127,8 @@ def check_availability(
 class _Span:
     """A period [since, until) in which the set of active faults stays the same.
 
-    ``away`` holds the nodes that faults have taken; ``calm`` tells whether anything is expected of
-    the other nodes; ``transfers`` tells whether a fault may replace the leader.
+    ``away`` holds the nodes that faults have taken out; ``calm`` tells whether anything is expected
+    of the other nodes; ``transfers`` tells whether a fault may replace the leader.
     """
 
     since: int
@@ -159,9 +159,9 @@ class _Peace:
         return spans if all(span.calm for span in spans) else None
 
     def undisturbed(self, since: float, until: float) -> frozenset[str]:
-        """Return the nodes that no fault took in [since, until].
+        """Return the nodes that no fault took out in [since, until].
 
-        The set is empty if they are no majority, or if nothing is expected of the cluster.
+        The set is empty if they are not a majority, or if nothing is expected of the cluster.
         """
         spans = self.over(since, until)
         if spans is None:
@@ -231,7 +231,7 @@ def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
 
 
 class _Life:
-    """The leaderships, commit points and campaigns that one node's trace tells of."""
+    """The leaderships, commit points and campaigns in one node's trace."""
 
     def __init__(self, node: str, events: Sequence[NodeEvent]) -> None:
         self.node = node
@@ -317,7 +317,7 @@ def _leaderless(
     """Yield the times when an undisturbed majority had no leader (rule 1)."""
     for span in peace.spans:
         by = span.since + patience.elect
-        # A fault that begins at the very end disturbs nobody before.
+        # A fault that begins exactly at the end of the period does not disturb it.
         rest = peace.undisturbed(span.since, by - 1) if by <= min(span.until, peace.end) else None
         if not rest:
             continue
@@ -368,7 +368,7 @@ def _needless(
 def _stubborn(
     peace: _Peace, leaderships: Sequence[Leadership], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield leaders that led on after they were cut off (rule 3)."""
+    """Yield leaders that kept leading after they were cut off (rule 3)."""
     for node, since, until in peace.isolations:
         by = since + patience.abdicate
         spans = peace.over(since, by) if by <= until else None
@@ -389,7 +389,7 @@ def _stubborn(
 def _marching(peace: _Peace, lives: Sequence[_Life]) -> Iterator[Anomaly]:
     """Yield an anomaly if all election time-outs are equally long (rule 5).
 
-    Faults may end several at the same moment: paused nodes notice theirs when they go on.
+    Only undisturbed waits count: paused nodes notice their time-outs together, when they resume.
     """
     waits = sorted(
         until - since
@@ -412,7 +412,7 @@ def _unprepared(
     leaderships: Sequence[Leadership],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield leaders that asked a node to lead which then lost its election (rule 6)."""
+    """Yield leaders that handed over to a node that then lost its election (rule 6)."""
     won = {led.term for led in leaderships}
     for life in lives:
         for at, term in life.asked:
@@ -440,7 +440,7 @@ def _stalled(
     leaderships: Sequence[Leadership],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield entries that were not committed, or not known to be by undisturbed nodes (rule 4)."""
+    """Yield entries whose commit came too late, on the leader or an undisturbed node (rule 4)."""
     for led in leaderships:
         life = lives[led.node]
         for at, term, index in life.led:

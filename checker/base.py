@@ -62,7 +62,7 @@ class ValueModel(Protocol):
         ...
 
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
-        """Return the value that the object must hold right before, for this answer or effect."""
+        """Return the value that the call must find in the object to have this answer or effect."""
         ...
 
 
@@ -83,7 +83,7 @@ class SumModel(Protocol):
 def has_values(model: object) -> TypeGuard[ValueModel]:
     """Return whether this is a ``ValueModel``.
 
-    ``isinstance`` takes a hundred times as long with a protocol, and small histories notice that.
+    ``isinstance`` takes a hundred times as long with a protocol, which slows down small checks.
     """
     return hasattr(model, "installs") and hasattr(model, "needs")
 
@@ -97,7 +97,7 @@ def has_sums(model: object) -> TypeGuard[SumModel]:
 class ElementModel(Protocol):
     """A model of independent elements that are added and removed, as in a set.
 
-    A linearizable history stays linearizable without all operations on one element.
+    A linearizable history stays linearizable if all operations on one element are removed.
     """
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
@@ -105,12 +105,12 @@ class ElementModel(Protocol):
         ...
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return what the operation needs; judging it takes all operations that offer that."""
+        """Return what the operation needs; it is judged with all operations that offer this."""
         ...
 
 
 class Deadline(Protocol):
-    """A function that returns whether the time for a check is over."""
+    """A function that returns whether the time for a check is up."""
 
     def __call__(self) -> bool: ...
 
@@ -126,8 +126,8 @@ class Budget:
 
     Attributes:
         states_max: The most configurations that a search may keep.
-        bytes_max: The most memory that they may take, in bytes.
-        deadline: Tells whether the time is over; checkers read no clocks.
+        bytes_max: The most memory that the configurations may take, in bytes.
+        deadline: Tells whether the time is up; checkers read no clocks.
     """
 
     states_max: int = 2_000_000

@@ -1,4 +1,4 @@
-"""Consistency models: which one implies which, and which anomaly rules out which.
+"""Consistency models: how they imply each other, and which anomalies rule them out.
 
 Names and most implications follow Elle (Kingsbury & Alvaro 2020), whose sources are Adya (1999),
 Adya, Liskov & O'Neil (2000), Cerone, Bernardi & Gotsman (2015), Bailis et al. (2013) and Viotti &
@@ -77,7 +77,7 @@ IMPLIES: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "read-your-writes": (),
     }
 )
-"""For each model, the models that it implies directly; those imply all the others."""
+"""For each model, the models that it implies directly; the rest follows by transitivity."""
 
 ALIASES: Final[Mapping[str, str]] = MappingProxyType(
     {

@@ -17,7 +17,7 @@ SUBSETS_MAX: Final = 8
 
 
 def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> tuple[Item, ...]:
-    """Return a part of ``items``, in order, that fails but does not fail without any one item.
+    """Return a failing subsequence of ``items`` that stops failing if any one item is removed.
 
     That is certain only if ``fails`` always gives the same answer for the same argument.  ``items``
     as a whole must fail; this is not tried.

@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Vote
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
 SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
-"""Faults that leave everything on disk that a node was told is durable."""
+"""Faults that lose no data that a node was told is durable."""
 
 ELECTIONS_TOLD: Final = 3
 """How many of the latest elections to describe; those before failed for the same reason."""

@@ -1,4 +1,4 @@
-"""Tell when anomalies became visible."""
+"""Determine when anomalies became visible."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def in_time(verdict: Verdict, history: History) -> Verdict:
 
 
 def visible_at(anomaly: Anomaly, history: History) -> int | None:
-    """Return when ``anomaly`` became visible; ``None`` if neither events nor operations tell.
+    """Return when ``anomaly`` became visible; ``None`` if that is unknown.
 
     That is when its culprit was answered or, without a culprit, the last operation of its evidence.
     """

@@ -13,7 +13,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, SECOND, Nanos
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
-"""Shorter periods without an answer do not count as unavailability, wherever it is told."""
+"""Shorter periods without an answer do not count as unavailability in any report."""
 
 _OK, _FAILED, _UNKNOWN = range(len(OUTCOMES))
 
@@ -58,9 +58,10 @@ class Stats:
     """The statistics of a history.
 
     Attributes:
-        counts: Of all operations.
-        by_function: The same for each name of ``hearsay.histories.columns.FUNCTIONS`` that occurs.
-        latency: For each of these names that was answered at least once.
+        counts: The outcomes of all operations.
+        by_function: The counts for each name in ``hearsay.histories.columns.FUNCTIONS`` that
+            occurs.
+        latency: The latency of each function that was answered at least once.
         unavailable: The periods longer than ``UNAVAILABLE_AFTER`` in which operations were
             attempted and none was answered.
     """

@@ -48,13 +48,13 @@ class Anomaly:
         diagnosis: What went wrong inside the cluster, if the nodes' traces prove it.
         details: Further lines: the events, the states that were possible.
         at: When it became visible, in nanoseconds of the run.  Checkers of operations leave that to
-            ``in_time``; it stays ``None`` if nothing tells.
-        since: When what led to it began, if that is known.
+            ``in_time``; it stays ``None`` if the time is unknown.
+        since: When the events that led to it began, if that is known.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
         order: The operations answered before the culprit, in an order that explains them; only the
             end of it, if it is long.
-        cycle: Dependencies in a circle, each beginning where the one before it ends.
+        cycle: Dependencies that form a cycle, each beginning where the one before it ends.
     """
 
     kind: str
@@ -102,7 +102,7 @@ class Observations:
 class Valid:
     """Something was observed, and nothing is wrong with it.
 
-    ``note`` tells a person what ("4,203 reads; left out: 2 reads without an answer").
+    ``note`` says what was observed ("4,203 reads; left out: 2 reads without an answer").
     ``concluded`` creates such a verdict.
     """
 
@@ -110,7 +110,7 @@ class Valid:
     note: str = ""
 
     def __post_init__(self) -> None:
-        assert self.observed.used > 0, "what observed nothing is inconclusive"
+        assert self.observed.used > 0, "a check that observed nothing is inconclusive"
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +170,7 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
 
 
 def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
-    """Return ``verdict``, which also tells what was left out before its checker saw the history."""
+    """Return ``verdict`` with a note of what was left out before its checker saw the history."""
     said = Observations(used=0, what="", left_out=left_out).left_out_in_words
     if not said:
         return verdict
@@ -201,10 +201,10 @@ def _listed(*parts: str) -> str:
 def combine(verdicts: Iterable[Verdict]) -> Verdict:
     """Merge verdicts: invalid beats inconclusive (Jepsen's "unknown"), which beats valid.
 
-    All anomalies and their notes are kept, but only the first inconclusive verdict, and of valid
-    ones only the first note, which must fit into a sentence.  The anomalies are in the order in
-    which they became visible, so that everybody names the same one first.
-    Without any verdict the result is ``Inconclusive``: a run that checked nothing does not pass.
+    All anomalies and their notes are kept, but only the first inconclusive verdict, and only the
+    first valid verdict's note, which must fit into a sentence.  The anomalies are in the order in
+    which they became visible, so that every report names the same one first.  Without any verdict
+    the result is ``Inconclusive``: a run that checked nothing does not pass.
     """
     anomalies: list[Anomaly] = []
     unknowns: list[Inconclusive] = []
@@ -237,8 +237,8 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
 def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:
     """Return a sort key: when ``anomaly`` became visible.
 
-    At the same time, what nodes did comes before what clients saw, then what one node did before
-    what several disagree on, because that one is to blame, and then what began first.
+    Among anomalies at the same time, those shown by node events come before those seen by clients.
+    Next, fewer nodes come first, because a single node can be blamed, and then the earlier start.
     Anomalies without a time come last.
     """
     at = anomaly.at or 0

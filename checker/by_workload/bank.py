@@ -30,7 +30,7 @@ class BankChecker:
     that does not read all of them is left out, as its sum says nothing.
 
     Attributes:
-        total: The sum of all balances; ``None`` stands for that of the first snapshot.
+        total: The sum of all balances; ``None`` means the sum in the first snapshot.
         may_owe: Whether balances may be negative.
     """
 
@@ -52,7 +52,7 @@ class BankChecker:
             tally.left_out["snapshots of only some accounts"] += len(seen) - len(whole)
             observing = sum(observes(op.call, op.outcome) for op, _ in whole)
             if self.total is None:
-                tally.compare(observing)  # The first one tells the total.
+                tally.compare(observing)  # The first snapshot sets the total.
             else:
                 tally.used += observing
             found += self._wrong(whole)
@@ -94,7 +94,7 @@ def _accounts(part: History, seen: list[tuple[Op, Seen]]) -> set[str]:
 
 
 def _incomplete(pairs: Seen) -> tuple[str, str] | None:
-    """Return the kind and the words for a balance that is missing or doubled, if there is one."""
+    """Return the anomaly's kind and description if a balance is missing or duplicated."""
     if missing := [key for key, value in pairs if _amount(value) is None]:
         return "missing-balance", f"no balance of {', '.join(map(describe_key, missing))}"
     often = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
@@ -104,9 +104,10 @@ def _incomplete(pairs: Seen) -> tuple[str, str] | None:
 
 
 def _amount(value: Value) -> Fraction | int | None:
-    """Return the balance, or ``None`` if it is no number.
+    """Return the balance, or ``None`` if it is not a number.
 
-    A float becomes the fraction that its digits say, so that sums have no rounding errors.
+    A float is converted to a fraction from its decimal digits, so that sums have no rounding
+    errors.
     """
     if type(value) is float and isfinite(value):
         return Fraction(str(value))

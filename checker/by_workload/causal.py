@@ -132,7 +132,7 @@ class _Order:
         """Return the causal past of each operation, and the operations for which it is unknown.
 
         The past has shape (operations, processes): how many operations of each process come before
-        this one, itself included.  Unknown is the past of operations on or behind a cycle.
+        this one, itself included.  It is unknown for operations on or after a cycle.
         """
         count = len(self.ops)
         past = np.zeros((count, len(self.processes)), dtype=np.int64)

@@ -24,7 +24,7 @@ class CounterChecker:
     """Check that every answer is a possible sum.
 
     It must include all changes that ended before its call began.  It may include changes that were
-    concurrent with the call or have an unknown outcome.  In a run of ours, earlier reads may be
+    concurrent with the call or have an unknown outcome.  In a Hearsay run, earlier reads may be
     stale, so only the last read of each counter is looked at.
 
     That is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
@@ -113,7 +113,7 @@ def _is_sum_of_some(rest: int, sizes: list[int], sums_max: int) -> bool | None:
 def _binary_parts(count: int) -> Iterator[int]:
     """Yield 1, 2, 4 ... and a remainder: some of them add up to each number from 0 to ``count``.
 
-    So many equal changes cost only a logarithmic number of steps.
+    This way, ``count`` equal changes cost only O(log count) steps.
     """
     part = 1
     while count > 0:

@@ -37,7 +37,7 @@ class _Message:
     """The facts known about one message.  Messages with the same value are the same message.
 
     Attributes:
-        value: As it was sent.
+        value: The value that was sent.
         attempts: The transactions that sent it and were not refused.
         acknowledged: The first of them that was acknowledged.
         refused: The first transaction that sent it and was refused.
@@ -58,7 +58,7 @@ class KafkaChecker:
     """Check that messages are not lost, duplicated, moved, or polled out of order or too early.
 
     Attributes:
-        atomic: Whether the sends of two transactions must stand in the same order in every log.
+        atomic: Whether the sends of two transactions must appear in the same order in every log.
             Kafka does not promise that.
 
     Cost: O(n log n) in messages sent and polled.
@@ -198,7 +198,7 @@ class _Log:
             yield Flow(earlier, later, kind, self.key, why)
 
     def _conflicts(self) -> Iterator[Anomaly]:
-        """Yield offsets that hold several messages, and messages that stand at several offsets."""
+        """Yield offsets that hold several messages, and messages that appear at several offsets."""
         for offset, names in sorted(self.at.items()):
             if len(names) > 1:
                 values = " and ".join(self._value(name) for name in names)
@@ -230,7 +230,7 @@ class _Log:
 
     def _lost(self) -> Iterator[Anomaly]:
         """Yield acknowledged messages that were never polled, although a later one was."""
-        # A message may stand at several offsets. To avoid false alarms, take the first offset of a
+        # A message may appear at several offsets. To avoid false alarms, take the first offset of a
         # polled message and the last one of a missing message.
         seen = [m for m in self.messages.values() if m.polled is not None and m.places]
         latest = max(seen, key=lambda message: min(message.places), default=None)
@@ -251,7 +251,7 @@ class _Log:
                     yield self._anomaly("lost-write", ops, text)
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
-        """Yield messages that stand before one that the same process had sent earlier."""
+        """Yield messages placed before an earlier message of the same process."""
         process = act.op.process
         for told, name in act.sends:
             places = self.messages[name].places

@@ -1,9 +1,9 @@
 """Check a log that only grows at its end: all reads show parts of one sequence.
 
-That sequence respects real time.  Each operation appends a batch of entries.  A read answers how
-many entries are no longer kept, and then those that are.  It may be stale, but must agree with all
-other reads where they overlap.  Entries are told apart by their content; of entries without content
-(None) only the number is known.
+That sequence respects real time.  Each operation appends a batch of entries.  A read returns the
+number of discarded entries, followed by the remaining entries.  It may be stale, but must agree
+with all other reads where they overlap.  Entries are told apart by their content; entries without
+content (None) can only be counted.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ EMPTY: Final = identity(None)
 class LogChecker:
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
-    Order: an entry that was acknowledged before another was sent stands before it.  Loss: an
+    Order: an entry that was acknowledged before another was sent comes before it.  Loss: an
     acknowledged entry is missing although such a later one is there.  If acknowledged entries were
     not seen, and nothing after them either, the verdict is inconclusive: the history does not read
     its log to the end.
@@ -144,7 +144,7 @@ class _Log:
         """Yield batches that were seen, but not whole and in one piece."""
         for op, batch in self.appends:
             named = [(offset, name) for offset, name in enumerate(batch) if name != EMPTY]
-            # Every entry tells where its batch begins: all must say the same.
+            # Each entry implies where its batch begins, and all must agree.
             begins = [self.places[name] - offset for offset, name in named if name in self.places]
             if not begins or begins == [begins[0]] * len(named):
                 continue
@@ -153,14 +153,14 @@ class _Log:
 
     @property
     def _end(self) -> int:
-        """Return how many entries from the first on were read without a gap."""
+        """Return the length of the log's prefix that was read without a gap."""
         end = 0
         while end in self.at:
             end += 1
         return end
 
     def lost_or_late(self) -> tuple[list[Anomaly], int]:
-        """Return what violates real-time order, and the number of batches of unknown fate."""
+        """Return the violations of real-time order, and the number of batches of unknown fate."""
         end = self._end
         acknowledged = sorted(
             (

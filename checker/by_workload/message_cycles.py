@@ -22,7 +22,7 @@ from hearsay.histories.op import Op
 class Flow:
     """A dependency: ``earlier`` must come before ``later``.
 
-    ``why`` says the reason: "process 2 polled 3 from x, sent by process 1".
+    ``why`` gives the reason: "process 2 polled 3 from x, sent by process 1".
     """
 
     earlier: Op

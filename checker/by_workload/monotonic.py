@@ -24,9 +24,9 @@ _Number = int | float
 class MonotonicChecker:
     """Check each key by itself, and reads of several keys together.
 
-    1. No process sees less of a key, in a read or in the answer of an increment, than it had seen
-       before.  With ``realtime``, it sees no less than any process had seen in a call that ended
-       before this one began.
+    1. No process sees a smaller value of a key, in a read or in the answer of an increment, than it
+       had seen before.  With ``realtime``, it sees no less than any process had seen in a call that
+       ended before this one began.
     2. Reads of several keys can be put in one order in which no key shrinks.
 
     Cost: O(n log n).
@@ -50,7 +50,7 @@ class MonotonicChecker:
 def _seen(
     history: History, tally: Tally
 ) -> tuple[dict[str, list[tuple[Op, _Number]]], list[tuple[Op, dict[str, _Number]]]]:
-    """Return the numbers seen of each key, and those that one read saw of several keys."""
+    """Return the numbers seen for each key, and the numbers of each read of several keys."""
     counted_down = {
         op.call.key for op in history.ops if isinstance(op.call, Increment) and op.call.by < 0
     }
@@ -110,10 +110,10 @@ def _shrinking(key: str, seen: list[tuple[Op, _Number]], realtime: bool) -> Iter
 
 
 def _cycle(together: Sequence[tuple[Op, dict[str, _Number]]]) -> list[Op]:
-    """Return reads that each saw less of some key than the next one, in a circle; none if in order.
+    """Return a cycle of reads, each with a smaller value of some key than the next; [] if none.
 
-    The graph has an edge from a read to those that saw the next larger number of a key.  They go
-    through a node between the two groups, so there are no more edges than answers.
+    The graph has an edge from a read to the reads that saw the next larger number of a key.  These
+    edges go through a node between the two groups, so there are no more edges than answers.
     """
     before: list[list[int]] = [[] for _ in together]
     after: list[list[int]] = [[] for _ in together]

@@ -125,7 +125,7 @@ class CausalReverseChecker:
     (``jepsen.tests.causal-reverse``).  Histories come in two forms: transactions that read keys
     written only once, and reads of one object that return everything written to it.
 
-    Cost: O(reads * writes of what they read).
+    Cost: O(reads * writes to the keys read).
     """
 
     name: str = "causal-reverse"

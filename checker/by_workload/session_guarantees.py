@@ -59,7 +59,7 @@ class _Appended:
 
 @dataclass(frozen=True, slots=True)
 class SessionChecker:
-    """Check all four guarantees, and that reads have only what was appended, and once.
+    """Check all four guarantees, and that reads show only appended elements, each only once.
 
     For each process and key, the first violation of each kind is reported.
 
@@ -99,7 +99,7 @@ class SessionChecker:
 
 
 def _repeated(appends: Sequence[_Appended]) -> Op | None:
-    """Return an append whose element another one may have appended to the key as well."""
+    """Return an append whose element may also have been appended by another operation."""
     names: set[Hashable] = set()
     for append in appends:
         if isinstance(append.op.outcome, Failed):
@@ -182,7 +182,7 @@ def _not_appended_once(
 def _distinct(
     reads: Sequence[tuple[Op, tuple[Hashable, ...]]],
 ) -> Iterator[tuple[Op, tuple[Hashable, ...]]]:
-    """Yield the longest read and those that are no prefix of it: the others show nothing more."""
+    """Yield the longest read and all reads that are not its prefixes, as prefixes add nothing."""
     if not reads:
         return
     longest = max(reads, key=lambda read: len(read[1]))

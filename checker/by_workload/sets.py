@@ -23,7 +23,7 @@ class _Element:
 
     ``known_at`` is the earliest completion that proves that it is in the set, and ``known_by`` the
     operation that completed then.  ``missed`` are the later reads without it, and ``last_seen`` is
-    the read with it that completed last.
+    the last read to complete that contains it.
     """
 
     value: Value
@@ -41,8 +41,8 @@ class SetChecker:
     """Check that the last read of each set has all that was certainly added, and nothing else.
 
     The last read is the one that was answered last.  No other is looked at.  Only what was added
-    before that read began can be lost.  A run of ours whose end did not read a set proves nothing
-    about it.
+    before that read began can be lost.  A Hearsay run proves nothing about a set that its final
+    reads did not cover.
     """
 
     name: str = "set"
@@ -91,7 +91,7 @@ class SetFullChecker:
     """Check that every read has the elements that were known to be in the set when it began.
 
     An element that is missing from such a read is lost if the last reads lack it, too.  It is stale
-    if a later read has it again, or if nobody looked for it at the end of a run of ours.
+    if a later read has it again, or if nobody looked for it at the end of a Hearsay run.
 
     Attributes:
         linearizable: Whether stale elements are violations.  If they are not, or if there is a
@@ -200,7 +200,7 @@ def _state(element: _Element) -> Literal["stable", "stale", "lost", "never read"
 
 
 def _is_back(element: _Element) -> bool:
-    """Return whether a read has the element that is no earlier than the last one that lacks it."""
+    """Return whether the element was seen during or after the last read that lacks it."""
     return element.last_seen is not None and not precedes(element.last_seen, _last_missed(element))
 
 
@@ -236,7 +236,7 @@ def _stale(key: str, element: _Element) -> Anomaly:
 def _missing(
     kind: str, key: str, element: _Element, read: Op, end: str, *, headline: str
 ) -> Anomaly:
-    assert element.known_by is not None, "it is missed only once it is known"
+    assert element.known_by is not None, "only a known element can be missed"
     clock = clock_for((element.known_by, read))
     how = "added" if isinstance(element.known_by.call, Add) else "read"
     return anomaly(

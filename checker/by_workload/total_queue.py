@@ -1,7 +1,7 @@
 """Check that what goes into a queue comes out once, in any order (Jepsen's total-queue).
 
 The history must drain the queue at its end, or elements still in it count as lost.  Nothing counts
-as lost in a run of ours that ended before that.
+as lost in a Hearsay run that ended before that.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ class TotalQueueChecker:
     """Check that no element is lost, and that none comes out that was never put in.
 
     The note counts elements that came out of enqueues of unknown outcome, and duplicated ones.  A
-    dequeue of unknown outcome may have taken one element of its queue, so it excuses the loss of
-    one.
+    dequeue of unknown outcome may have taken one element of its queue, so it excuses one lost
+    element.
 
     Attributes:
         exactly_once: Whether an element must not come out more often than it was put in.

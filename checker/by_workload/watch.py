@@ -1,7 +1,7 @@
 """Check watches: each shows the events of a log from a revision on (etcd's guarantees of watches).
 
 An event is a value that somebody wrote, and its revision.  Revisions only grow, and may leave out
-numbers.  The events of one transaction have the same revision, or revisions that follow each other.
+numbers.  The events of one transaction have the same revision, or consecutive revisions.
 
     0: txn { send x 5 } -> 7                wrote event 5, which got revision 7
     1: txn { poll x 3 } -> [4, 2, 7, 5]     watched x from revision 3 on: saw event 2 of revision 4,
@@ -32,8 +32,8 @@ _SOURCE: Final = "etcd API guarantees, watch"
 _REVISION: Final = itemgetter(0)
 
 _Place: TypeAlias = tuple[int, Hashable]
-"""A revision, and the identity of an event that has it.  An event has one, unless there is an
-error or it was written several times."""
+"""A revision and the identity of an event at that revision.  An event has only one revision, unless
+there is an error or it was written several times."""
 
 
 @dataclass(slots=True)
@@ -41,10 +41,10 @@ class _Event:
     """What is known of one event.  Events with the same value are the same event.
 
     Attributes:
-        value: As it was written.
+        value: The value that was written.
         writes: The transactions that wrote it and were not refused.
         refused: The first transaction that wrote it and was refused.
-        revisions: Its revisions, each with the first transaction that was told it.
+        revisions: Its revisions, each with the first transaction that received it.
         seen: The watch that saw it and ended first.
     """
 
@@ -69,7 +69,7 @@ class _Watch:
 
 @dataclass(frozen=True, slots=True)
 class WatchChecker:
-    """Check that watches are ordered, unique, complete, resumable and atomic, and see no future.
+    """Check that watches are ordered, unique, complete, resumable, atomic and never early.
 
     Cost: O(n log n) in events written and seen.
     """
@@ -175,7 +175,7 @@ class _Log:
 
     def _writes(self, known: list[_Place]) -> Iterator[Anomaly]:
         """Yield events that were written after another one ended, but have a smaller revision."""
-        first: tuple[Op, str] | None = None  # Of the writes behind, the one that ended first.
+        first: tuple[Op, str] | None = None  # The first to end among later revisions.
         for revision, name in reversed(known):
             write = self._writer(name)
             if write is None:
@@ -232,7 +232,7 @@ class _Log:
                 return
 
     def _missed(self, watch: _Watch, place: _Place, where: str) -> Anomaly:
-        """Return that ``watch`` passed over the event at ``place``."""
+        """Return the anomaly that ``watch`` skipped the event at ``place``."""
         revision, name = place
         event, writer = self.events[name], self._writer(name)
         said = (

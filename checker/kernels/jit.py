@@ -1,8 +1,8 @@
 """Decorators that compile kernels with numba.
 
 A function that only other kernels call is *inner*.  It needs no entry points for Python and C,
-and no place of its own in the cache, since it is compiled into its callers.  Making these took
-half of the time that compiling takes.
+and no place of its own in the cache, since it is compiled into its callers.  Generating these took
+half of the compile time.
 """
 
 from __future__ import annotations

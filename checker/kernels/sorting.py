@@ -1,11 +1,10 @@
 """Sort and search in kernels that are cached.
 
-Numba writes its own sorts as closures, which it names by a number that is counted from the start
-of the process.  So two kernels that were compiled and cached by different processes can bring
-different functions of one name, and the one loaded first serves both: a kernel then sorts where
-it should have told the order.  Therefore cached kernels must not use ``np.sort``,
-``np.argsort``, ``np.unique`` or ``np.searchsorted``.  The functions here have names of their
-own.
+Numba writes its own sorts as closures, which it names by a per-process counter.  So two kernels
+that were compiled and cached by different processes can contain different functions with the same
+name, and the one loaded first serves both: a kernel then runs a sort where it asked for an argsort.
+Therefore cached kernels must not use ``np.sort``, ``np.argsort``, ``np.unique`` or
+``np.searchsorted``.  The functions here have names of their own.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ def ascending(numbers: Ints) -> Int64s:
 def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, aside: Int64s) -> None:
     """Merge ``order[low:middle]`` and ``order[middle:high]``, each of which is in order already.
 
-    ``aside`` is room for a copy of what overlaps in the first.
+    ``aside`` is scratch space for the part of the first range that overlaps the second.
     """
     # Two binary searches narrow ``low`` and ``high`` to what overlaps; the rest is in its place.
     first, last = numbers[order[middle]], numbers[order[middle - 1]]
@@ -101,7 +100,7 @@ def distinct(numbers: Ints) -> Int64s:
 
 @jit
 def first_from(numbers: Ints, least: int) -> int:
-    """Return the position of the first of the ascending numbers that is ``least`` or more."""
+    """Return the first position in the sorted ``numbers`` whose value is at least ``least``."""
     left, right = 0, numbers.size
     while left < right:
         middle = (left + right) // 2

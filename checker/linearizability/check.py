@@ -88,8 +88,8 @@ def check(
         history: Operations on any number of keys.
         model: The specification that each key must meet.
         budget: ``states_max`` and ``bytes_max`` apply to each key, the deadline to all together.
-        each: How to go through the hard keys.  Threads help: the compiled search runs without
-            the interpreter's lock.
+        each: The ``map`` function to use for the hard keys.  Threads help: the compiled search runs
+            without the interpreter's lock.
 
     Returns:
         ``Invalid`` with one anomaly for each key that is not linearizable; its evidence is a
@@ -105,14 +105,14 @@ def check(
     parts = {key: _Part(part) for key, part in history.by_key().items()}
     _require_known(history, known)
     judged: dict[str, KeyVerdict] = {}
-    # Numba takes longer to import than searching a small and easy history does.
+    # Importing numba takes longer than searching a small, easy history.
     if len(history.ops) <= SMALL_OPS_MAX:
         easy = replace(budget, states_max=min(EASY_STATES_MAX, budget.states_max))
         judged = {key: _judge_at_the_door(key, part, known, easy) for key, part in parts.items()}
     judged |= _judge_near_linear(history, parts, _undecided(parts, judged), known, budget)
     hard = _undecided(parts, judged)
-    # Two rounds: a small budget for every hard key, then all of it for those that remain.  A hard
-    # key that is alone skips the first round, as it has nobody to starve.
+    # Two rounds: a small budget for every hard key, then the full budget for the undecided ones.  A
+    # single hard key skips the first round, as it cannot starve others.
     for states_max in dict.fromkeys((min(SMALL_STATES_MAX, budget.states_max), budget.states_max)):
         if len(hard) > 1 or states_max == budget.states_max:
             more = replace(budget, states_max=states_max)
@@ -127,7 +127,7 @@ def witness(
 ) -> Mapping[str, tuple[int, ...]] | None:
     """Return one linearization for each key, as op indices, or None if some key has none.
 
-    An order holds every ``Ok`` op of the key and the indeterminate ones that it takes to have
+    An order holds every ``Ok`` op of the key and the indeterminate ones that it assumes to have
     happened.  The result is None as well if the budget ran out.
     """
     orders: dict[str, tuple[int, ...]] = {}
@@ -151,7 +151,7 @@ def _order(part: History, model: Model[State], budget: Budget) -> tuple[int, ...
             return None
     identified = known_as(model)
     if identified is not None:
-        # Imported late, as it imports numba: small and easy histories do without.
+        # Imported late, as it imports numba, which small and easy histories do not need.
         from hearsay.checker.linearizability.near_linear.choose import dispatch  # noqa: PLC0415
 
         answer = dispatch(part.columns(), *identified)

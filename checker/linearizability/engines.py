@@ -23,10 +23,10 @@ NEAR_LINEAR: Final = "near-linear algorithm"
 
 SMALL_OPS_MAX: Final = 500
 """The search in Python goes first for at most this many operations, as it may end before numba is
-even imported.  Of more operations, the compiled search judges a hundred while it judges one."""
+even imported.  On longer histories, the compiled search is a hundred times as fast."""
 
 SMALL_STATES_MAX: Final = 20_000
-"""Every hard key is searched with this many configurations before one gets more."""
+"""Every hard key is searched with this many configurations before any key gets more."""
 
 EASY_STATES_MAX: Final = 2_000
 """The search in Python gives up after this many configurations.  Then the key is hard, and

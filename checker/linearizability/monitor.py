@@ -23,7 +23,7 @@ _Event: TypeAlias = tuple[Nanos, bool, int]
 
 @dataclass(slots=True)
 class _Key(Generic[State]):
-    """The memory for one key: its search, and the events that the search has not seen yet."""
+    """The state kept for one key: its search, and the events that the search has not seen yet."""
 
     search: OpenSearch[State]
     events: list[_Event] = field(default_factory=list)

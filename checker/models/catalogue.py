@@ -70,7 +70,7 @@ MODELS: Final[Mapping[str, Callable[[Scalar], Model[Any]]]] = MappingProxyType(
 )
 """From a model's name to its factory.
 
-A factory takes the initial value (of a semaphore, its permits) or None.  It raises ValueError if
+A factory takes the initial value (for a semaphore, its permits) or None.  It raises ValueError if
 the model cannot start with that.
 """
 
@@ -95,7 +95,7 @@ FORMS: Final[Mapping[str, Form]] = MappingProxyType(
 
 
 def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
-    """Return the name of ``model`` and the argument of its factory; None if it is no such model."""
+    """Return the name of ``model`` and the argument of its factory; None if it is not built in."""
     if isinstance(model, CasRegister):
         return model.name, model.initial[1]
     if isinstance(model, Counter):

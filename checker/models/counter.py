@@ -55,7 +55,7 @@ class Counter:
 
 
 def _told(call: Call, outcome: Ok, otherwise: int | None) -> Value:
-    """Return the sum answered, or ``otherwise`` if the answer does not tell it."""
+    """Return the sum answered, or ``otherwise`` if the answer does not contain one."""
     if not outcome.values:
         return otherwise
     told = outcome.values[0]

@@ -33,7 +33,7 @@ class Specification(Protocol[State]):
 
 
 def as_model(model: Model[State] | Specification[State]) -> Model[Any]:
-    """Return the model itself, or a model made of a specification that is less than one."""
+    """Return a full model unchanged, or wrap a bare specification in ``Possibilities``."""
     if hasattr(model, "observes_only"):
         return cast("Model[Any]", model)
     return Possibilities(model)

@@ -136,7 +136,7 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
 
 
 def _offers(call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-    """Name the element that the call brings or takes.
+    """Name the element that the call adds or removes.
 
     A dequeue whose answer nobody saw may have taken any element.
     """

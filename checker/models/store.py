@@ -27,7 +27,7 @@ class KeyValueStore:
 
     def step(self, state: StoreState, call: Call, outcome: Ok | None) -> StoreState | Inconsistent:
         self._require_known(call)
-        assert isinstance(call, Txn), "others are not known"
+        assert isinstance(call, Txn), "the store accepts only transactions"
         held = dict(state)
         answers = iter(() if outcome is None else outcome.values)
         for micro in call.micro:
@@ -57,7 +57,7 @@ class KeyValueStore:
         return isinstance(call, Txn) and all(isinstance(micro, Read) for micro in call.micro)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        assert isinstance(call, Txn), "others are not known"
+        assert isinstance(call, Txn), "the store accepts only transactions"
         for micro in call.micro:
             match micro:
                 case Write(key=key, value=value):
@@ -70,7 +70,7 @@ class KeyValueStore:
                     assert_never(micro)
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        assert isinstance(call, Txn), "others are not known"
+        assert isinstance(call, Txn), "the store accepts only transactions"
         if outcome is None:
             return
         reads = (micro for micro in call.micro if isinstance(micro, Read))

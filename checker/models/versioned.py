@@ -65,7 +65,7 @@ class VersionedRegister:
 
 
 def _seen(outcome: Ok) -> Hashable:
-    """Return the state that a read answered; one of another shape is that of no register."""
+    """Return the state that a read answered, or None if the answer is malformed."""
     match outcome.values[0]:
         case None | ():
             return VersionedRegister.initial

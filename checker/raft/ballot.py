@@ -133,7 +133,7 @@ class Ballot:
             )
 
     def told_term(self, term: int, here: Sighting) -> None:
-        """Check that ``term`` is durable, as a message that states it leaves the node."""
+        """Check that ``term`` is durable, because a message with that term is leaving the node."""
         self._reveal(term, here)
         if term > self._durable_term:
             self._report(

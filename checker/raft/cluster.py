@@ -69,7 +69,7 @@ class Cluster:
         self._terms: dict[int, Sighting] = {}
         self._begun: set[int] = set()
         self._foreign: dict[Prefix, None] = {}
-        """The entries that only other nodes than the leader of their term have appended so far."""
+        """The entries that some node has appended, but not (yet) the leader of their term."""
         self._images: dict[Prefix, tuple[int, Sighting]] = {}
         self._by_chain: dict[int, Prefix] = {EMPTY: self.root}
 
@@ -196,7 +196,7 @@ class Cluster:
             self._learnt.setdefault(log, here)
 
     def truncated(self, dropped: Prefix, last_term: int, here: Sighting) -> None:
-        """Record that a node whose log ended with ``last_term`` dropped it from ``dropped`` on.
+        """Record that a node whose log ended with ``last_term`` truncated it at ``dropped``.
 
         It did so because a log with a later last term lacks ``dropped``.  If the leader of a term
         up to ``last_term`` committed ``dropped``, now or later, no such log can exist.  (A commit
@@ -265,7 +265,7 @@ class Cluster:
                 self._check_election(term, election, evidence, findings)
         self.memberships.finish(findings)
         if evidence.silent:
-            return  # The leader that committed it may be a node without a complete trace.
+            return  # A commit may come from a leader without a complete trace.
         self._check_origins(findings)
         for prefix, sighting in self._learnt.items():
             if prefix.commit_term is None:
@@ -337,7 +337,7 @@ class Cluster:
     ) -> None:
         """Check that a majority of the voters in force at the leader voted for it.
 
-        A vote counts once it was told.  Voters without a complete trace may have voted, too.
+        A vote counts once it was sent.  Voters without a complete trace may have voted, too.
         """
         leader, voters = election.leader, election.voters
         given = self._votes.get(term, {}).get(leader, set()) | {leader}
@@ -362,7 +362,7 @@ class Cluster:
         """Check that a majority held the entry durably when the leader committed it.
 
         A member counts only if it was in the leader's term when it held the entry.  The first entry
-        that too few held is reported, and who was misled by its commit is not blamed.
+        that too few held is reported, and nodes that were misled by its commit are not blamed.
         """
         leader = decision.sighting.node
         unheard = sum(member in evidence.silent and member != leader for member in members)
@@ -380,7 +380,7 @@ class Cluster:
             return
         while (earlier := self._before(decision)) and len(held := holders_of(earlier)) < needed:
             decision, holders = earlier, held
-        # Others may have had the entry, but not told of it in the leader's term (PROTOCOL D4).
+        # Others may have had the entry, but not reported it in the leader's term (PROTOCOL D4).
         position = (0, decision.prefix.index, decision.prefix.term)
         others = [member for member in members if member not in (leader, *holders)]
         had_it = any(self.was_durable(member, *position) for member in others)

@@ -67,7 +67,7 @@ class Completeness:
             for election in self._elections[election_term]:
                 if not holds(election.prefix, prefix):
                     return Gap(record, election)
-        raise AssertionError("the common part of logs that all hold a prefix holds it")
+        raise AssertionError("every leader's log holds the prefix, but their common part does not")
 
     def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that a leader of ``term`` began with the log ``prefix``; return what it lacks."""

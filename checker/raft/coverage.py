@@ -1,6 +1,6 @@
 """Compute which abstract states a cluster visited: a measure of what a search has covered.
 
-An abstract state says how each node stands to the others, never which node it is or what it holds.
+An abstract state says how each node relates to the others, never which node it is or what it holds.
 Two runs that visit the same states have tried roughly the same situations; one that visits a new
 state has tried something else (coverage as in greybox fuzzing; for models of replicated systems:
 Gulcan et al., "Model-guided fuzzing of distributed systems", 2024).
@@ -49,7 +49,7 @@ _FAULTS: Final = (
     Effect.SHIFTS_CLOCK,
     Effect.HINDERS_DISK,
 )
-"""The groups of faults that states tell apart; all others, such as crash-at, are one more."""
+"""The groups of faults that states tell apart; all others, such as crash-at, share a group."""
 _BITS: Final = 12
 """The bits of a state for one node: 5 roles, 3 relations of terms, 4 of logs, 2 x 2 of commit
 indices, 7 groups of faults or none, recovering or not: 5 * 3 * 4 * 4 * 8 * 2 = 3,840 values."""
@@ -72,7 +72,7 @@ def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) 
 
     Args:
         traces: By node, all its events.  Their times must be on one clock, as in a simulation.
-        events: The journal, which tells of the faults.
+        events: The journal, which lists the faults.
 
     Cost: O(n) in the number of events, each change O(number of nodes).
     """
@@ -122,7 +122,7 @@ class _Cluster:
     def __init__(self, names: Sequence[str]) -> None:
         self._nodes = {name: _Node() for name in names}
         self._all = list(self._nodes.values())
-        # The index and term of an entry tell the term of the entry before it (log matching).
+        # The index and term of an entry determine the term of the entry before it (log matching).
         self._before: dict[tuple[int, int], int] = {}
         self._faults: dict[int, tuple[int, tuple[str, ...]]] = {}
         """By number, the group of each active fault and the nodes that it hit."""
@@ -195,7 +195,7 @@ class _Cluster:
     def _hold(self, node: _Node, index: int, term: int) -> None:
         """Replace the node's log by the one that ends with this entry.
 
-        What other nodes appended tells which entries come before it.
+        The earlier entries are reconstructed from what other nodes appended.
         """
         if index < len(node.terms) and node.terms[index] == term:
             del node.terms[index + 1 :]

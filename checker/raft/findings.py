@@ -16,7 +16,7 @@ _PAPER = "Ongaro & Ousterhout 2014"
 class Invariant(Enum):
     """A rule that every run must obey; the value is (name, where it is defined).
 
-    If one event breaks several rules, the first of them is told first.  So the rules that say
+    If one event breaks several rules, the first of them is reported first.  So the rules that say
     who may lead, and when a leader may commit, come before what goes wrong when they are broken.
     """
 
@@ -111,15 +111,14 @@ class Findings:
     ) -> None:
         """Record a violation that ``sightings`` show, the last one being where it was found.
 
-        If one event alone broke the rule, and the others show what it should have kept to, it is
-        ``blamed``.
+        ``blamed`` is the event that broke the rule, if the other sightings only show the context.
         """
         events = tuple(sighting for sighting in sightings if sighting is not None)
         found = self._found.setdefault(invariant, _Finding(explanation, events, blamed, Counter()))
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
-        """Report a commit as wrong wherever it is evidence, and not those who acted against it.
+        """Mark the commit ``wrong`` as the culprit of each finding that cites it.
 
         What the same node applied and acknowledged because of that commit is wrong as well.
         """

@@ -30,7 +30,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Leadership:
-    """The period [from_at, until_at] in which ``node`` led ``term``, in its own nanoseconds."""
+    """The period [from_at, until_at] in which ``node`` led ``term``; nanoseconds on its clock."""
 
     node: str
     term: int
@@ -73,7 +73,7 @@ class ClusterLife:
 
     Leaderships, boots and ends ascend by time.  The times of different nodes can be compared for
     drawing only, and only if the nodes share a clock.  The life of a killed node ends with its last
-    event before the next boot; the life that a trace ends in has no end, unless the node stopped.
+    event before the next boot; the last life in a trace has no end, unless the node stopped.
 
     Attributes:
         roles: As ``RoleChanged`` names them; a node that boots is a follower.

@@ -17,7 +17,7 @@ class Memberships:
         self._counted: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], Sighting]] = {}
 
     def name(self, entry: Prefix, voters: tuple[str, ...], here: Sighting) -> None:
-        """Record that a node takes ``voters`` for those that ``entry`` names."""
+        """Record that, according to one node, ``entry`` names ``voters``."""
         known, first = self._named.setdefault(entry, (voters, here))
         if known != voters:
             self._findings.report(
@@ -35,12 +35,13 @@ class Memberships:
     def counted(self, log: Prefix, voters: tuple[str, ...], line: int, here: Sighting) -> None:
         """Record that a node whose whole log is ``log`` counts ``voters``.
 
-        It does so since ``line`` of its trace.  Until that changes, only its latest log is kept.
+        It has done so since ``line`` of its trace.  Until that changes, only its latest log is
+        kept.
         """
         self._counted[here.node, line] = (log, voters, here)
 
     def finish(self, findings: Findings) -> None:
-        """Report nodes that counted other voters than their logs name."""
+        """Report nodes that counted different voters from those that their logs name."""
         for log, voters, here in self._counted.values():
             expected, seen = self._in_force(log, here.node)
             if voters != expected:

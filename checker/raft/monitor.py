@@ -56,7 +56,7 @@ class RaftMonitor:
        show; it may be called at any time, repeatedly.
     3. State machines are rebuilt from the log: after each boot a node applies from index 1, or from
        the entry after its snapshot.
-    4. When a node installs a snapshot, its events wait until those of another node tell which log
+    4. When a node installs a snapshot, its events wait until another node's events show which log
        the snapshot stands for.
 
     Cost: O(log n) per event, well under 1 kB for each distinct log entry.

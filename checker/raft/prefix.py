@@ -65,7 +65,7 @@ def empty_log() -> Prefix:
 
 
 def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Prefix, bool]:
-    """Return ``prefix`` with one more entry, and whether no log had been that before.
+    """Return ``prefix`` with one more entry, and whether that log is new.
 
     Raises:
         OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.

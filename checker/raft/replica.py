@@ -27,7 +27,7 @@ class Replica:
     """The log of one node, checked event by event.
 
     Only the order of the node's own events is used; ``Cluster`` does the checks between nodes.
-    ``tracked`` tells whether the log is known; it is not after a violation that leaves it open.
+    ``tracked`` tells whether the log is known; some violations make it unknown.
 
     ``_written`` holds every log that the node had in memory since its disk was last known, the
     durable one first.  A node that dies may restart with any of them: a write may have completed
@@ -477,7 +477,7 @@ class Replica:
         return None
 
     def _report(self, invariant: Invariant, explanation: str, *seen: Sighting | None) -> None:
-        """Report what this node did last; what was seen before may be the work of others."""
+        """Report a violation and blame the last sighting, as earlier ones may be other nodes'."""
         self._findings.report(invariant, explanation, *seen, blamed=seen[-1])
 
 

@@ -71,7 +71,7 @@ SOURCES: Final[Mapping[str, str]] = MappingProxyType(
         "writes-follow-reads-violation": _TERRY,
     }
 )
-"""The source that defines each anomaly; Adya (1999) defines those that are missing."""
+"""The source that defines each anomaly; Adya (1999) defines those that are not listed."""
 
 _TITLES: Final[Mapping[str, str]] = MappingProxyType(
     {

@@ -61,8 +61,8 @@ class Judgement:
         ruled_out: The models that do not allow them, weakest first.
         strongest: The strongest models still possible.
         undecided: Kinds of anomalies whose search was given up.
-        answers: Per model whether the transactions have an order as it demands; for the models
-            that were asked for, and for all if one of these is ruled out.
+        answers: Per model, whether the transactions have the order that it demands. It covers the
+            models that were asked for, and others too if a small history breaks any model.
         ambiguous: Why the dependencies are incomplete, in words; empty if they are complete.
     """
 
@@ -92,7 +92,7 @@ def check(
 
     Args:
         history: Transactions, or single reads, writes and appends.
-        workload: A name of ``WORKLOADS``.
+        workload: A key of ``WORKLOADS``.
         models: Names of ``hearsay.checker.consistency_models``, or aliases.
         budget: Only its deadline counts; a search that was given up is Inconclusive.
         assumed: The order that each register keeps by itself, if that is known.
@@ -105,7 +105,7 @@ def check(
 
     Raises:
         KeyError: No workload or model has that name.
-        MalformedHistory: An operation is no transaction of that workload.
+        MalformedHistory: An operation is not a transaction of that workload.
     """
     wanted = tuple(map(model_named, models))
     columns = to_txn_columns(history.ops, lists=WORKLOADS[workload].lists)
@@ -119,10 +119,10 @@ def judge(
     budget: Budget,
     assumed: RegisterOptions | None = None,
 ) -> Judgement:
-    """Find every anomaly of a history, and whether it has an order as ``models`` demand it.
+    """Find every anomaly of a history, and whether it has the order that ``models`` demand.
 
-    If a read of a register may have seen one of several writes, it is enough that one way to
-    choose explains the history.
+    If a read of a register may have seen one of several writes, it is enough that one choice of
+    writes explains the history.
 
     Cost: O(n log n), plus searches if there are cycles, or if no order is obvious.
     """
@@ -155,9 +155,9 @@ def _judged(
     *,
     explains: bool = True,
 ) -> Judgement:
-    """Judge a history as if each read told which write it saw.
+    """Judge a history as if each read revealed which write it saw.
 
-    Unless it ``explains`` them, the findings tell only which of ``models`` are ruled out.
+    If ``explains`` is false, the findings say only which of ``models`` are ruled out.
     """
 
     def infer(some: TxnColumns) -> Inferred:
@@ -217,7 +217,7 @@ def _judged(
 def _weakest_without_order(
     orders: Orders, models: Iterable[str], broken: Iterable[str]
 ) -> Iterator[str]:
-    """Yield for each of ``models`` that is not ruled out yet the weakest without an order."""
+    """Yield, for each of ``models`` not yet ruled out, the weakest implied model with no order."""
     found = set(broken)
     for model in models:
         needed = implied_by(model)
@@ -253,7 +253,7 @@ def verdict_of(judgement: Judgement, models: Sequence[str]) -> Verdict:
 
 
 def _strength(kinds: Iterable[str]) -> int:
-    """Return a number that is smaller, the weaker the weakest model is that these break."""
+    """Return the strength of the weakest model that these anomalies break; smaller is weaker."""
     return min(len(implied_by(model)) for kind in kinds for model in RULES_OUT[kind])
 
 
@@ -281,9 +281,9 @@ def _not_falsified(judgement: Judgement, models: Sequence[str], summary: str) ->
 
 
 def _observed(columns: TxnColumns) -> Observations:
-    """Count the reads that tell something: a written value, or none in a key that was written.
+    """Count the informative reads: those that saw a written value, or found a written key empty.
 
-    A value of which the history has no write tells nothing.
+    A value that no operation of the history wrote does not count.
     """
     made = np.zeros(len(columns.values), dtype=np.bool_)
     made[columns.argument[columns.f == WRITE]] = True

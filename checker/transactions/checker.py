@@ -1,7 +1,7 @@
 """The checker of transactions, as workloads and commands choose it.
 
-What judges them is in ``check`` and is imported when a history is judged: it takes long to load,
-and most histories hold no transactions.
+The implementation is in ``check`` and is imported only when a history is judged: it takes long to
+load, and most histories hold no transactions.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Kind:
 
     Attributes:
         lists: Whether reads answer lists, and each write appends one element.
-        closed: Whether every write is in the history. If not, a value that nobody wrote is no
+        closed: Whether every write is in the history. If not, a value that nobody wrote is not an
             anomaly, since it may come from elsewhere.
     """
 

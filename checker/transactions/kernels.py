@@ -67,7 +67,7 @@ def index_writes(
     marks the version: nobody knows which of them wrote what a read saw.
     """
     for t in range(len(offset) - 1):
-        # Backward, so that the first write that is met of each key is the last one made.
+        # Go backward, so that the first write seen of each key is the transaction's last.
         for m in range(offset[t + 1] - 1, offset[t] - 1, -1):
             txn_of[m] = t
             if f[m] == READ:
@@ -115,7 +115,7 @@ def lost_updates(
                     break
             if not writes:
                 continue
-            # The initial states of keys are numbered behind the versions.
+            # The initial states of keys are numbered after the versions.
             slot = len(repeated) + key[m]
             if seen_offset[m + 1] > seen_offset[m]:
                 slot = seen[seen_offset[m + 1] - 1]
@@ -271,8 +271,8 @@ def link_realtime(
     """Add edges from transactions that ended to those that began later, by way of auxiliary nodes.
 
     The auxiliary nodes form a chain, with one node for each run of completions that no invocation
-    interrupts. So three edges a transaction at most give exactly the order of real time, as
-    reachability. Return the numbers of edges and of nodes.
+    interrupts. So reachability equals real-time order, with at most three edges per transaction.
+    Return the numbers of edges and of nodes.
     """
     taken = 0
     current = -1

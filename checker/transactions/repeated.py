@@ -1,6 +1,6 @@
 """Find out which write a read saw, where a value was written to a register more than once.
 
-Each such read leaves a choice. If one way to choose explains the history, that is enough.
+Each such read leaves a choice. If one combination of choices explains the history, that is enough.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
 WAYS_MAX: Final = 64
-"""At most this many ways to choose are tried."""
+"""At most this many combinations of choices are tried."""
 
 _BEFORE_ALL: Final = -1
 """Stands for a write if a read of nil may have seen the state before all writes."""
@@ -44,7 +44,7 @@ class Ambiguity:
 
     @property
     def is_small(self) -> bool:
-        """Return whether there are few enough ways to choose to try them all."""
+        """Return whether there are few enough combinations of choices to try them all."""
         return prod(map(len, self.choices)) <= WAYS_MAX
 
     def ways(self) -> Iterator[TxnColumns]:
@@ -53,7 +53,7 @@ class Ambiguity:
         made = np.flatnonzero(columns.f == WRITE)
         argument = np.full(len(columns.f), -1, dtype=np.int32)
         argument[made] = np.arange(len(made))
-        # Values that nobody wrote keep a version, behind those that were written.
+        # Values that nobody wrote keep a version, numbered after those that were written.
         version = np.arange(len(columns.values), dtype=np.int32) + len(made)
         known = self.writer >= 0
         version[known] = argument[self.writer[known]]

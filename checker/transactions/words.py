@@ -41,7 +41,7 @@ class Words:
     def txn(self, row: int, keys: Container[int] | None = None) -> str:
         """Describe a transaction, and how it ended unless it was answered.
 
-        Of a long transaction, show only the steps on ``keys``, if these are given.
+        For a long transaction, show only the steps on ``keys``, if these are given.
 
         Example: ``append x 3; read y -> [1 2]``.
         """
@@ -156,7 +156,7 @@ class Words:
         return [m for m in self.micro_of(row) if external[m] and columns.key[m] == key]
 
     def every_read(self, row: int, key: int) -> list[int]:
-        """Return all reads of ``key``, also those that follow a write of the same transaction."""
+        """Return all reads of ``key``, including those after a write of the same transaction."""
         columns = self._columns
         return [m for m in self.micro_of(row) if columns.f[m] == READ and columns.key[m] == key]
 
@@ -258,7 +258,7 @@ class Words:
     def named(self, rows: Iterable[int], keys: Container[int] | None = None) -> Iterator[str]:
         """Yield a line for each transaction: ``T1 = op 17, process 3: append x 3``.
 
-        Of long ones, show only the steps on ``keys``, if these are given.
+        For long transactions, show only the steps on ``keys``, if these are given.
         """
         for number, row in enumerate(rows, start=1):
             yield f"T{number} = {self.labelled(row, keys)}"

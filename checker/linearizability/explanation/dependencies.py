@@ -1,17 +1,17 @@
 """Find what a part of a history must contain to prove something about the whole.
 
-A part proves something only if it is *closed*: with every operation, it holds those that the
-operation cannot be judged without.  Then any linearization of the whole, restricted to the part,
-is one of the part; so if the part has none, the whole has none.  What an operation cannot be
-judged without depends on the model:
+A part proves something only if it is *closed*: it contains the dependencies of each of its
+operations.  Then any linearization of the whole, restricted to the part, is a linearization of the
+part; so if the part has none, the whole has none.  An operation's dependencies are the operations
+that it cannot be judged without, and they vary with the model:
 
 1. Values (``ValueModel``): the operations that may have installed the value it needs.
-2. Elements (``ElementModel``): the operations that brought and took the elements in its answer.
-   Those that bring an element and those that take it stay together.
+2. Elements (``ElementModel``): the operations that added and removed the elements in its answer.
+   The additions and removals of an element stay together.
 3. Locks: an acquisition and the release that ends it stay together.  Where anybody may release,
-   that holds if every owner releases only what it acquired: then other owners' pairs do without
-   this one.
-4. Others: all operations that may change the state, so that only observers can go.
+   that holds if every owner releases only what it acquired: then other owners' pairs do not depend
+   on this pair.
+4. Others: all operations that may change the state, so that only observers can be left out.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
 
 
 def _by_tenure(ops: Sequence[Op]) -> list[list[int]]:
-    """Pair the acquisitions and releases of each owner, if it makes them in turn.
+    """Pair the acquisitions and releases of each owner, if they alternate.
 
     Otherwise all operations of the owner belong together.
     """
@@ -163,8 +163,9 @@ class Sources:
     def of(self, op: Op) -> list[int]:
         """Return the positions of the installers that ``op`` cannot be judged without.
 
-        They are those that may have served it.  If none may have, it is the last one before
-        ``op``, so that the evidence shows what became of its value, or else one that failed.
+        These are the installers whose value ``op`` may have found.  If there are none, return the
+        last installer before ``op``, so that the evidence shows what became of its value, or else a
+        failed installer.
         """
         if isinstance(op.outcome, Failed):
             return []
@@ -201,7 +202,7 @@ class Sources:
         return self._needed_until.get(self._model.installs(op.call, None), _NEVER)
 
     def _latest_needs(self, ops: Sequence[Op]) -> dict[Hashable, Nanos]:
-        """Return for each value until when some operation may find it."""
+        """Return, for each value, the latest time at which some operation may find it."""
         until: dict[Hashable, Nanos] = {}
         for op in ops:
             value = self._model.needs(op.call, answer_of(op))
@@ -216,7 +217,7 @@ class _Overwriters:
     def __init__(self, certain: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
         self._completed: list[Nanos] = []
         self._best: list[tuple[Nanos, Hashable, Nanos]] = []
-        """The latest start up to each, its value, and the latest start with another value."""
+        """For each prefix: the latest start, its value, and the latest start of another value."""
         latest, value, runner_up = _NEVER, None, _NEVER
         for completed, invoked, installed in sorted(certain, key=lambda each: each[:2]):
             if installed == value:

@@ -1,4 +1,4 @@
-"""Explain what is wrong with a single element, where elements come and go."""
+"""Explain what is wrong with a single element of a set, list or queue."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ def tell_of_elements(
     """Explain what is wrong with one element alone, or return None.
 
     Args:
-        ops: All ops of the object, which tell who brought an element.
-        evidence: Those that may be named.
-        model: Tells which elements operations bring and rely on.
+        ops: All ops of the object, used to look up who added an element.
+        evidence: The ops that the explanation may name.
+        model: Tells which elements operations add and rely on.
         clock: Formats moments.
     """
     offers: dict[Hashable, list[Op]] = {}
@@ -69,7 +69,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
 def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Told, list[Op]] | None:
     """Explain that ``read`` shows an element more often than it was appended, or return None.
 
-    Return also the operations among ``ops`` that appended it.
+    Also return the operations among ``ops`` that appended it.
     """
     match read.call, read.outcome:
         case Read(), Ok(values=(tuple() as seen, *_)):
@@ -138,7 +138,7 @@ def _is_seen(op: Op, token: Hashable) -> bool:
     if isinstance(token, str):
         return False
     name = token[0]
-    # The answer None says that nothing was there, and no operation needs to have brought that.
+    # The answer None says that nothing was there, and no operation needs to have added that.
     return bool(answers) and name not in {"removed", "out"} and _element(token) is not None
 
 

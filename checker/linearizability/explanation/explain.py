@@ -61,7 +61,7 @@ _TAIL_SHOWN: Final = 5
 _ORDER_MAX: Final = 500
 _EASY_STATES_MAX: Final = 1_000
 _PREFIX_STATES_MAX: Final = 25_000
-"""The longest prefix that can be explained is an extra: a second or so must be enough."""
+"""Finding the longest explainable prefix is optional, so it gets only about a second."""
 
 
 def explain(
@@ -89,7 +89,7 @@ def explain(
         return _anomaly(key, told, core, core[0])
     part = replace(part, ops=tuple(part.ops))  # They are read again and again.
     is_counted = stuck is not None and stuck.counted is not None
-    # The states of texts are long and many; where counting proves it, there are too many as well.
+    # Texts have many long states, and a key refuted by counting has too many states as well.
     is_hard = is_counted or (within is not None and isinstance(model, Text))
     prefix = _first_stuck(part.ops, model, budget, _EASY_STATES_MAX if is_hard else None)
     known = None if stuck is None else _known(key, part, stuck, model, budget)
@@ -117,7 +117,7 @@ def explain(
 def _known(
     key: str, part: History, stuck: Stuck, model: Model[State], budget: Budget
 ) -> Anomaly | None:
-    """Return the anomaly where the search has found evidence: by counting, or in a stretch of time.
+    """Return the anomaly if the search itself found evidence, by counting or in a stretch.
 
     It may accuse a later answer than the first impossible one.
     """
@@ -168,7 +168,7 @@ def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
 
 
 def _last_answer(evidence: Sequence[Op]) -> Stuck:
-    """Take the last answer for the culprit, where no search tells which one it is."""
+    """Take the last answer as the culprit, for when no search has identified one."""
     answered = [op for op in evidence if isinstance(op.outcome, Ok)]
     last = max(answered, key=lambda op: (op.completed, op.index))
     return Stuck(op=last, explained=len(answered) - 1, dead_ends=())
@@ -179,7 +179,7 @@ def _first_stuck(
 ) -> Stuck | None:
     """Return the first completion that nothing explains, if the search finds it within the budget.
 
-    It makes at most ``most`` configurations; by default the number grows with the ops.
+    The search explores at most ``most`` configurations; by default the number grows with the ops.
     """
     states_max = most or max(_PREFIX_STATES_MAX, len(ops))
     bounded = replace(budget, states_max=min(budget.states_max, states_max))
@@ -231,7 +231,7 @@ def _briefly(op: Op) -> str:
 class _Story:
     """The ops of one key, the evidence among them, and where the evidence gets stuck.
 
-    ``is_stretch`` says that it gets stuck whatever was there before.
+    ``is_stretch`` says that the evidence gets stuck from every initial state.
     """
 
     ops: Sequence[Op]
@@ -271,7 +271,7 @@ class _Story:
         identified = known_as(model)
         if identified is None or isinstance(model, CasRegister):
             return None
-        # Imported late, as it imports numba: most explanations do without.
+        # Imported late, as it imports numba, which most explanations do not need.
         from hearsay.checker.linearizability.near_linear.base import Clash  # noqa: PLC0415
         from hearsay.checker.linearizability.near_linear.choose import dispatch  # noqa: PLC0415
 

@@ -26,7 +26,7 @@ _STATES_MAX: Final = 5_000
 _EASY_STATES_MAX: Final = 500
 """A part that needs more configurations is given to a near-linear algorithm, if there is one."""
 _WORK_MAX: Final = 1_000_000
-"""Operations and configurations to look at in all: some seconds."""
+"""The most operations and configurations to examine in total: a few seconds of work."""
 _WORK_IN_PYTHON_MAX: Final = 100_000
 """After this much work the compiled search is worth its import: it is a hundred times as fast."""
 
@@ -36,7 +36,7 @@ class Reduced:
     """A closed part without linearization.
 
     ``is_minimal`` says that no single operation can be left out, except together with those that
-    cannot be judged without it.  If it is false, looking for less took too long.
+    cannot be judged without it.  If it is false, reducing the part further took too long.
     """
 
     ops: tuple[Op, ...]
@@ -63,7 +63,7 @@ def minimal_part(
     known = _beginning(ops, stuck.op.completed) if stuck is not None and is_first else ops
     reduced = _reduced(known, stuck, model, budget)
     while reduced.is_minimal:
-        # Among fewer ops, each may depend on less: the owners of a lock, say, on one another.
+        # Among fewer ops, there may be fewer dependencies, for example between a lock's owners.
         again = _Oracle(reduced.ops, model, budget)
         less = Reduction(reduced.ops, dependencies(reduced.ops, model), again).halved()
         if len(less.ops) == len(reduced.ops):
@@ -76,10 +76,10 @@ def minimal_part(
 def minimal_stretch(
     stretch: Stretch, whole: Sequence[Op], model: Model[State], budget: Budget
 ) -> tuple[Reduced, Stuck | None]:
-    """Reduce a stretch to as little as still has no linearization, and say where that gets stuck.
+    """Reduce a stretch to a minimal part without linearization; also return where it gets stuck.
 
-    Every operation keeps those of the stretch that may have served it.  So in the part, as in
-    the whole, it finds what one of them left, or what was there before all of them.
+    Every operation is kept with the operations of the stretch that may have installed its value. So
+    in the part, as in the whole, it finds either one of their values or the state before them.
     """
     oracle = _StretchOracle(stretch, budget)
     reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halved()
@@ -123,9 +123,8 @@ def _reduced(
 def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
     """Return what was known at the moment ``until``: answers that came later count as unknown.
 
-    If the whole is linearizable, so is this.  So if this is not, nothing that was called later
-    need be shown.  (It may be linearizable although the whole is not: an answer that came later
-    may be what rules out every order.)
+    If the whole history is linearizable, so is this prefix.  So if the prefix is not, no later call
+    need be shown.  (The converse does not hold: a later answer may be what rules out every order.)
     """
     return [
         changed(op, outcome=_OPEN, completed=FOREVER)
@@ -220,9 +219,8 @@ class Reduction:
     """A search for fewer operations that still have no linearization.
 
     Args:
-        ops: All operations, which have none.
-        sources: For each position, those that the op there cannot be judged without: see
-            ``dependencies``.
+        ops: All operations, which together have no linearization.
+        sources: For each position, the positions that its op depends on: see ``dependencies``.
         oracle: Judges parts of these ops.
     """
 
@@ -277,7 +275,7 @@ class Reduction:
     def _vital(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
         """Return ops that need not be tried, as none of them can be left out.
 
-        Leaving one of them out would take along the op that most others depend on, and without
+        Leaving one of them out would also remove the op that most others depend on, and without
         that op the rest proves nothing.
         """
         hub = max(kept, key=lambda at: (len(dependents[at]), -at), default=None)

@@ -26,8 +26,8 @@ from hearsay.histories.values import same
 
 
 class Told(NamedTuple):
-    """An explanation, and what happened in a few words: its ``name`` ("Stale read"), and who did
-    what.  Both are empty if the sentence is all there is to say.
+    """An explanation, and the parts of its headline: a ``name`` ("Stale read") and a ``brief``
+    account of who did what.  Both are empty if the sentence is all there is to say.
 
     ``failed`` holds operations that took effect although their clients were told that they failed.
     """
@@ -78,7 +78,7 @@ class Acts:
         return self.did(op)
 
     def done(self, op: Op) -> str:
-        """Describe what was over with an op: ``7 had been written``, ``process 4 had read 7``."""
+        """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``."""
         match op.call:
             case Write(value=value) | CompareAndSet(replacement=value):
                 return f"{describe_value(value)} had been written"
@@ -127,9 +127,9 @@ def of_unknown_outcome(op: Op) -> str:
 
 
 def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Told:
-    """Explain that somebody saw what only ``failed`` operations can have left."""
+    """Explain that somebody saw a value that only ``failed`` operations can have written."""
     first = failed[0]
-    assert isinstance(first.outcome, Failed), "that is how it was chosen"
+    assert isinstance(first.outcome, Failed), "callers pass only failed operations"
     which = "its only source failed and" if len(failed) == 1 else "all its sources failed and"
     such = ":" if len(failed) == 1 else ", such as"
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""

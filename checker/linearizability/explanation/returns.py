@@ -1,8 +1,8 @@
 """Explain why a value cannot have come back once another one was there.
 
-An operation that found the value needs another one that installed it after the other value was
-there.  Each one that may have done so is ruled out: it was over by then, it would have had to
-find a value that was gone, or it is needed earlier.
+An operation that found the value needs a source: an operation that installed it after the other
+value was there.  Each candidate is ruled out: it had finished by then, it would have had to find a
+value that was gone, or it is needed earlier.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def tell_of_returns(
         evidence: Closed (see ``dependencies``), and without linearization.
         model: Tells which values operations install and find.
         acts: Describes operations.
-        budget: Applies to the search in the evidence that each source takes.
+        budget: Applies to each search of the evidence; there is one search per source.
     """
     answer = answer_of(accused)
     if answer is None or model.needs(accused.call, answer) is None or len(evidence) > _EVIDENCE_MAX:
@@ -93,7 +93,7 @@ class _Return:
         return self.model.needs(self.seer.call, answer_of(self.seer))
 
     def _other(self) -> Op | None:
-        """Return the latest operation before that certainly had another value there."""
+        """Return the latest operation before ``seer`` that certainly saw or left another value."""
         before = [
             op
             for op in self.evidence
@@ -109,7 +109,7 @@ class _Return:
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 
     def _reason(self, source: Op, other: Op) -> str | None:
-        """Return why ``source`` cannot have taken effect after what ``other`` had there."""
+        """Return why ``source`` cannot have taken effect after ``other``."""
         late = changed(
             source,
             invoked=max(source.invoked, other.invoked),

@@ -14,8 +14,8 @@ def tell_of_texts(ops: Sequence[Op], evidence: Sequence[Op], clock: Clock) -> st
     """Explain in a sentence that a read lacks what had been added before it, or return None.
 
     Args:
-        ops: All ops of the object, which tell whether the text was ever replaced.
-        evidence: Those that may be named.
+        ops: All ops of the object, used to look up whether the text was ever replaced.
+        evidence: The ops that the explanation may name.
         clock: Formats moments.
     """
     replaced = [

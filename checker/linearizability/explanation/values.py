@@ -33,8 +33,8 @@ def tell_of_values(
     """Explain in a sentence why what ``accused`` saw cannot have been there, or return None.
 
     Args:
-        ops: All ops of the object, which tell who installed a value.
-        evidence: Those that may be named.  They have no linearization by themselves.
+        ops: All ops of the object, used to look up who installed a value.
+        evidence: The ops that the explanation may name.  They have no linearization by themselves.
         model: Tells which values operations install and find.
         clock: Formats moments.
     """
@@ -60,8 +60,8 @@ def tell_of_values(
 def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) -> str:
     """Name the ops that can have left what ``op`` found; return "" if it found nothing.
 
-    This is for an ``op`` that no order explains: in no order that explains the rest is one of
-    these ops the latest change before it.
+    This is for an ``op`` that no order explains: whenever an order explains the other answers, none
+    of these ops is the last change before ``op``.
     """
     facts, acts = _Facts(ops, model), Acts(clock)
     if facts.seen(op) is None:
@@ -178,7 +178,7 @@ class _Tale:
         return f"{old} after {self.acts.done(other)}"
 
     def claimed_twice(self, op: Op) -> Told | None:
-        """Explain that more compare-and-sets took a value away than times that it was there."""
+        """Explain that compare-and-sets replaced a value more often than it was installed."""
         if not self.facts.replaces(op):
             return None
         rivals = [each for each in self.changes if self.facts.seen(each) == self.facts.seen(op)]
@@ -292,7 +292,7 @@ class _Facts:
         return installed is not None and installed not in self._seen_first
 
     def sources_over(self, op: Op) -> Nanos:
-        """Return a moment before which no op began that makes ``all_before`` true."""
+        """Return a lower bound on the invocation of any ``other`` that satisfies ``all_before``."""
         sources = self._sources_in_time(op)
         if len(sources) + self.is_initial(op) == 1:
             return Nanos(0)

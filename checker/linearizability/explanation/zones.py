@@ -25,9 +25,9 @@ class Zone:
     """A stretch of time in which certain values were there, one after the other.
 
     Attributes:
-        values: In the order of the evidence.
+        values: The values, in the order of the evidence.
         first: The operation on them that ended first; None if the stretch began with the
-            history, as one is the initial value.
+            history, because they include the initial value.
         last: The operation on them that began last.
     """
 
@@ -49,11 +49,11 @@ def conflict(
 ) -> tuple[Zone, Zone] | None:
     """Return two zones of the evidence of which neither can come first, or None.
 
-    The first of them has an extent in time: ``begun_by < not_ended_at``.
+    The first zone has a positive length: ``begun_by < not_ended_at``.
 
     Args:
-        ops: All ops of the object, which tell which values were installed only once.
-        evidence: Those that may be named.
+        ops: All ops of the object, used to look up which values were installed only once.
+        evidence: The ops that the explanation may name.
         model: Tells which values operations install and find.
     """
     zones = _zones(ops, evidence, model)

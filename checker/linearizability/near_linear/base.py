@@ -2,10 +2,10 @@
 
 An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
 A history says more, since the operations of one process follow one another even where they touch
-in time. ``judge`` therefore asks twice if some touch. The times as they are demand too little, so
-a violation found with them is certain. Times spread out until the order of each process shows
-(``ties.spread``) demand too much, so a linearization found with them is certain. Anything else
-stays undecided.
+in time. ``judge`` therefore runs the algorithm twice if some touch. The original times constrain
+the order too little, so a violation found with them is certain. Times spread out until the order of
+each process shows (``ties.spread``) constrain it too much, so a linearization found with them is
+certain. Anything else stays undecided.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class Rows:
     signature only.
 
     Attributes:
-        row: Shape (n,), where each row stands in the ``Columns`` that it came from.
+        row: Shape (n,), the position of each row in the ``Columns`` that it came from.
         starts: Shape (k + 1,); the rows of key ``k`` are ``starts[k]:starts[k + 1]``.
         values: The values that the numbers in ``argument``, ``expected`` and ``result`` stand for.
 

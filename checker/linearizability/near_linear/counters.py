@@ -1,12 +1,12 @@
 """Decide whether a counter that never decreases is linearizable.
 
-Sums only grow, so answers that tell the sum put their operations in order. Between neighboring
-sums there may be a gap, which increments must fill that did not tell their sum. The gaps are
-filled in order, each with the increments that ended first.
+Sums only grow, so operations that return the sum are ordered by it. Between neighboring sums there
+may be a gap, which must be filled by increments that did not return a sum. The gaps are filled in
+order, each with the increments that ended first.
 
-Example: reads answer 0 in [1, 2], 1 in [4, 5] and 2 in [6, 7]; two increments by 1 do not tell
-their sums, one in [0, 3] and one in [0, 9]. The one that ended first fills the gap from 0 to 1,
-and the other one the gap from 1 to 2.
+Example: reads answer 0 in [1, 2], 1 in [4, 5] and 2 in [6, 7]; two increments by 1 do not return
+their sums, one in [0, 3] and one in [0, 9]. The one that ended first fills the gap from 0 to 1, and
+the other one the gap from 1 to 2.
 """
 
 from __future__ import annotations
@@ -49,27 +49,27 @@ _HINTS: Final = {
     _LOST: "the sum lacks an increment that had ended before the call began",
 }
 
-# The role of a row: it plays none, it saw the sum, it incremented and told the sum, it incremented
-# and did not tell, or it added 0 and did not tell, which fits anywhere.
+# The role of a row: it plays none, it saw the sum, it incremented and returned the sum, it
+# incremented and returned no sum, or it added 0 and returned no sum, which fits anywhere.
 _NONE, _SEEN, _TOLD, _FREE, _IDLE = range(5)
 
 
 def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its counter are linearizable.
 
-    The algorithm covers reads, and increments that are not negative. Increments that do not tell
-    the sum must all be of one amount, unless those that tell it leave no gap between the sums that
-    were seen.
+    The algorithm covers reads, and increments that are not negative. Increments that do not return
+    the sum must all be of one amount, unless those that return it leave no gap between the sums
+    that were seen.
 
     Correctness: Sums only grow, so the operations that saw one are ordered by it, and that order
-    must not run against time (one pass). If no answered increment leads from one sum to the next,
-    there is a gap that takes a known number of the other increments. The gap after the last sum
-    takes any number. An increment does not fit into a gap if something after the gap ended before
-    the increment began, or if something before the gap began after the increment had ended. So the
-    gaps that it fits into follow each other. They are filled in order, each with the increments
-    that ended first (earliest deadline first). That fails only if there is no way at all, and puts
-    no increment before one that ended before it began. An indeterminate increment may be left
-    over.
+    must not contradict real time (one pass). If no answered increment leads from one sum to the
+    next, there is a gap that takes a known number of the other increments. The gap after the last
+    sum takes any number. An increment does not fit into a gap if something after the gap ended
+    before the increment began, or if something before the gap began after the increment had ended.
+    So the gaps that it fits into are consecutive. They are filled in order, each with the
+    increments that ended first (earliest deadline first). That fails only if there is no way at
+    all, and puts no increment before one that ended before it began. An indeterminate increment may
+    be left over.
 
     Cost: O(n log n).
     """
@@ -193,8 +193,8 @@ def _decide(  # type: ignore[no-untyped-def]
 def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):  # type: ignore[no-untyped-def]
     """Fill in the role of each row.
 
-    Return a code, and the amount that all increments have that do not tell their sum: 0 if there
-    are none, -1 if the amounts differ.
+    Return a code, and the common amount of the increments that return no sum: 0 if there are none,
+    -1 if the amounts differ.
     """
     unit = 0
     for at in range(low, high):
@@ -260,7 +260,7 @@ def _decide_key(  # type: ignore[no-untyped-def]
         if earliest[level[at]] < 0 or completed[at] < completed[earliest[level[at]]]:
             earliest[level[at]] = at
         latest[level[at]] = at
-    # An increment that told its sum must lead there from the sum right before it.
+    # An increment that returned its sum must start from the next smaller sum.
     for at in range(low, high):
         if role[at - low] == _TOLD and sums[(level[at] - 1) // 2] != total[at] - amount[at]:
             for other in range(low, high):
@@ -297,11 +297,11 @@ def _in_time(sums, earliest, latest, invoked, completed, named):  # type: ignore
 def _fill(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, unit, sums, link, earliest, latest, named, level
 ):
-    """Give each gap as many increments as it needs, of those that do not tell their sum."""
+    """Fill each gap with as many increments as it needs, from those that return no sum."""
     gaps = sums.size
     # Per gap, the last invocation among all that comes before, and the first completion among all
-    # that comes after. An increment fits in if it ended no earlier than the one and began no
-    # later than the other.
+    # that comes after. An increment fits in if it ended no earlier than that invocation and began
+    # no later than that completion.
     begun = np.full(gaps, START, dtype=np.int64)
     ended = np.full(gaps, FOREVER, dtype=np.int64)
     time = START

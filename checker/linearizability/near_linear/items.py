@@ -61,7 +61,7 @@ def pair(  # type: ignore[no-untyped-def]
     Fill ``items`` in the order of the puts, ``empties`` with the takes that found nothing, and
     ``unsure`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
     took, since they need not have happened. ``maker`` and ``taker`` are tables by value that must
-    hold -1, and do so again afterwards.
+    hold -1, and are reset to -1 afterwards.
 
     Returns:
         A code for what was found, and the numbers of items, of empties and of unsure takes.
@@ -224,7 +224,7 @@ def covering(items: Int64s, begin: int, end: int) -> list[int]:
     """Choose a few items, one of which certainly is there at any moment of ``begin..end``.
 
     Raises:
-        ValueError: They leave a gap.
+        ValueError: The items leave a gap.
     """
     starts, ends = items[PUT_BY], items[TAKE_FROM]
     order = np.argsort(starts, kind="stable")

@@ -1,7 +1,7 @@
 """Decide whether a list that is appended to and read whole is linearizable.
 
-A list only grows, so every read is a prefix of the longest one. That tells the place of each
-element that was seen, and thereby the order of the operations, which must not run against time.
+A list only grows, so every read is a prefix of the longest one. That gives the place of each
+element that was seen, and thereby the order of the operations, which must not contradict real time.
 
 Example: 1 is appended in [0, 1], 2 in [2, 3], and a read answers [2, 1]. So 2 was appended first,
 although the append of 1 had ended before.
@@ -30,8 +30,8 @@ from hearsay.histories.values import identity
 
 UNSEEN: Final = -1
 ODD: Final = -2
-"""Places without a position: UNSEEN for the append of an element that no read shows, ODD for a
-read that is no prefix of the longest."""
+"""Special places: UNSEEN for the append of an element that no read shows, ODD for a read that is
+not a prefix of the longest."""
 
 _CALLS: Final = ("append", "read")
 _APPEND, _READ = range(2)
@@ -56,10 +56,10 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     appended once.
 
     Correctness: A list only grows, so everything that was read is a prefix of the longest read,
-    which tells the place of each element that was seen. That orders the operations: append of the
-    first element, reads of length 1, append of the second, and so on. Only reads of one length,
-    and appends that nobody saw, which come last, are not ordered among themselves. A linearization
-    exists unless that order runs against time, which one pass checks by keeping the latest
+    which gives the place of each element that was seen. That orders the operations: append of the
+    first element, reads of length 1, append of the second, and so on. Only reads of one length, and
+    appends that nobody saw, which come last, are not ordered among themselves. A linearization
+    exists unless that order contradicts real time, which one pass checks by keeping the latest
     invocation so far. An indeterminate append that nobody saw need not have happened.
 
     Cost: O(n + the elements of the distinct lists read).
@@ -72,9 +72,9 @@ def places(rows: Rows) -> Int64s:
 
     That is the position of its element, from 0, for an append, and the length for a read. It is
     ``UNSEEN`` for an append that no read shows and for an indeterminate read, and ``ODD`` for a
-    read that is no prefix of the longest.
+    read that is not a prefix of the longest.
 
-    The algorithm needs to know no more about the lists. Code that meets them one by one should
+    The algorithm needs to know no more about the lists. Code that receives them one by one should
     keep only the longest of each key and these numbers.
     """
     place = np.full(rows.row.size, UNSEEN, dtype=np.int64)
@@ -132,7 +132,7 @@ def is_plain(kinds: set[type]) -> bool:
 
 
 def same_prefixes(longest: tuple[Scalar, ...], lists: Sequence[tuple[Scalar, ...]]) -> list[bool]:
-    """Return which lists begin the longest one, also comparing the types of elements."""
+    """Return which lists are prefixes of the longest, also comparing the types of elements."""
     kinds = {kind for each in lists for kind in set(map(type, each))}
     if is_plain(kinds):
         return [longest[: len(each)] == each for each in lists]

@@ -53,14 +53,14 @@ class Lock(Enum):
     REENTRANT = 1
     """One owner holds the lock at a time, and may acquire it again."""
     FENCED = 2
-    """One owner holds the lock at a time, and each is told a larger number than those before."""
+    """One owner holds the lock at a time, and gets a larger token than all earlier owners."""
 
 
 def decide_keys(rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its lock are linearizable.
 
-    The algorithm covers histories in which each owner made one call after the other, an
-    indeterminate one last. A mutex that only its owner may release is a semaphore with one permit.
+    The algorithm covers histories in which each owner made one call at a time, and none after an
+    indeterminate call. A mutex that only its owner may release is a semaphore with one permit.
 
     Correctness: An owner's permits depend on its own calls alone, whose order is known. Late
     grants and early releases keep that order and leave the fewest permits held at every moment, so
@@ -224,7 +224,7 @@ def _owners(  # type: ignore[no-untyped-def]
                 return _UNHELD
             held[owner[at]] = depth - many
             moment[at] = invoked[at]
-            # Of a reentrant lock only the outermost acquisition and its release count.
+            # For a reentrant lock, only the outermost acquisition and its release count.
             change[at] = -many if lock != 1 else -int(depth == 1)
         elif outcome[at] == OK:
             held[owner[at]] = depth + many

@@ -1,7 +1,7 @@
 """Decide whether a priority queue is linearizable, if its items can be told apart.
 
 Such a queue hands out its smallest item. So each take needs a moment at which no smaller item has
-to be there. Items are looked at from the smallest on, and each is taken as early as possible.
+to be there. Items are processed in ascending order, and each is taken as early as possible.
 
 Example: 1 is put in during [0, 1] and 2 during [2, 3]; 2 is taken in [4, 9] and 1 in [6, 7]. 1 has
 to be there until time 6, so 2 is taken at 6. Had its take ended at time 5, there would be no such
@@ -55,16 +55,16 @@ _HINTS: Final = {
 def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its priority queue are linearizable.
 
-    Items must be all integers or all text, and those that came out went in once. There may be
-    takes that found nothing and indeterminate puts, but indeterminate takes only if they need not
-    have happened.
+    Items must be all integers or all text, and each item that came out must have gone in only once.
+    There may be takes that found nothing and indeterminate puts, but indeterminate takes only if
+    they need not have happened.
 
     Correctness: Go through the items, the smallest first. Each has to be there at least strictly
     between the latest moment of its put and the earliest moment of its take. Taking it needs a
     moment at which no smaller item has to be there. The first such moment is as good as any: until
-    then some smaller item had to be there anyway, and whatever is hindered by this item would have
-    been hindered by that one. Larger items hinder nobody. Takes that found nothing need a moment
-    at which no item has to be there.
+    then some smaller item had to be there anyway, and whatever is blocked by this item would have
+    been blocked by the smaller one. Larger items block nothing. Takes that found nothing need a
+    moment at which no item has to be there.
 
     Cost: O(n log n), since moments that are no longer free are joined (``last_of``).
     """
@@ -131,8 +131,8 @@ def _witness(rows: Rows, key: int, rank: Int64s) -> Int64s:
     brief = taken & (puts == moments)
     ops = np.concatenate((items[PUT], items[TAKE][taken], np.array(empties, np.int64)))
     time = np.concatenate((puts, moments[taken], found))
-    # At one moment, first items leave (0), then others come and leave at once (1), then takes find
-    # nothing (2), and at last items come (3).
+    # At one moment, first items leave (0), then others enter and leave at once (1), then takes find
+    # nothing (2), and finally items enter (3).
     step = np.concatenate((np.where(brief, 1, 3), brief[taken], np.full(len(empties), 2)))
     within = np.concatenate((of_item, of_item[taken], np.zeros(len(empties), np.int64)))
     last = np.concatenate((np.zeros(many), np.ones(taken.sum()), np.zeros(len(empties))))
@@ -170,10 +170,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
-    """Fill in the first moment at which each item can be taken; return one without any, or -1.
+    """Fill in when each item can first be taken; return an item that never can, or -1.
 
-    ``order`` lists the items by priority. The only moments that matter are those at which some
-    item begins or ceases to have to be there.
+    ``order`` lists the items by priority. The only moments that matter are the bounds of the
+    intervals in which items have to be there.
     """
     times = distinct(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
     # From each moment ``last_of`` leads to the next one at which no item so far has to be there.

@@ -1,8 +1,8 @@
 """Decide whether a queue is linearizable, either a first-in-first-out one or one without order.
 
 Items must be told apart by their values. A FIFO queue has a linearization unless one item went in
-before another and came out after it, or a take found nothing while some item had to be there. A
-queue without order needs only the latter.
+before another and came out after it, or a take found nothing while some item had to be there. In a
+queue without order, only the latter is a violation.
 
 Example: 1 is put in during [0, 1] and 2 during [2, 3]; 2 is taken in [4, 5] and 1 in [6, 7]. Only
 a queue without order does that.
@@ -76,10 +76,10 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def decide_unordered_keys(rows: Rows) -> list[Answer[Clash]]:
-    """Decide the same for a queue that hands out any of its items.
+    """Decide for each key whether the operations on its unordered queue are linearizable.
 
-    Correctness: Without order, items do not hinder each other. Only takes that found nothing need
-    a moment at which no item has to be there.
+    Correctness: Without order, items do not block each other. Only takes that found nothing need a
+    moment at which no item has to be there.
 
     Cost: O(n log n).
     """
@@ -133,7 +133,7 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
     ends = np.concatenate((items[TAKE_BY, gone], found_nothing[1]))
     by_begin = np.argsort(begins, kind="stable")
     shows, begins, ends = shows[by_begin], begins[by_begin], ends[by_begin]
-    # ``first[i]`` is the one that ended first, among those from i on.
+    # ``first[i]`` is the take that ended first, among those from i on.
     first = np.empty(shows.size, dtype=np.int64)
     best = -1
     for at in range(shows.size - 1, -1, -1):
@@ -163,7 +163,7 @@ def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
 
 
 def _is_explained(rows: Rows, key: int) -> bool:
-    """Return whether that assignment explains all answers; if not, another one may."""
+    """Return whether the assignment of ``_supposed`` explains all answers; if not, another may."""
     items, empties, unsure = _supposed(rows, key)
     many, named = items.shape[1], np.empty(4, dtype=np.int64)
     times = (rows.invoked, rows.completed)
@@ -255,7 +255,7 @@ def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[n
 
     Return a code, and the number of such items.
     """
-    # Of the items from each one on, the one whose take ended first.
+    # ``earliest[i]`` is the item whose take ended first, among the items from i on.
     earliest = np.empty(many + 1, dtype=np.int64)
     earliest[many] = -1
     for item in range(many - 1, -1, -1):
@@ -295,8 +295,8 @@ def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[n
 def _line_up(items):  # type: ignore[no-untyped-def]
     """Return the items in an order that both their puts and their takes allow.
 
-    An item may be next when no other one that is left must go in or come out before it. That stays
-    so, since the rest only shrinks.
+    An item may be next when no other remaining item must go in or come out before it. Once true,
+    this stays true, since items are only removed.
     """
     many = items.shape[1]
     done = np.zeros(many, dtype=np.bool_)

@@ -35,7 +35,7 @@ from hearsay.histories.columns import Int64s
 
 _READ, _WRITE, _CAS = range(3)
 
-# What the kernel found of a key.
+# Codes for what the kernel found on a key.
 _FINE, _PHANTOM, _CLAIMS, _CYCLE, _INSIDE, _ZONES, _TWICE, _FOREIGN, _SILENT = range(9)
 
 _REASONS: Final = {
@@ -62,8 +62,8 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     Correctness: An operation that saw a value follows the one that installed it, without another
     installation in between. A compare-and-set follows all that saw the value it replaced. So the
     operations on values that are linked by compare-and-sets form one block, and their order within
-    it is known, except among reads of one value. It must not run against time, which one pass
-    checks by keeping the latest invocation so far.
+    it is known, except among reads of one value. That order must not contradict real time, which
+    one pass checks by keeping the latest invocation so far.
 
     Let a block have the first completion f and the last invocation s. It must precede another one,
     with f' and s', if f < s'. Take a shortest cycle of that relation, and in it the block with the
@@ -209,7 +209,7 @@ def _index(  # type: ignore[no-untyped-def]
 ):
     """Note for each value which operations installed, replaced and saw it, in ``scratch``.
 
-    Return ``_FINE`` if one operation at most installed it and one at most replaced it.
+    Return ``_FINE`` if each value was installed at most once and replaced at most once.
     """
     seen, maker, makers = scratch[_SEEN], scratch[_MAKER], scratch[_MAKERS]
     claim, earliest, latest = scratch[_CLAIM], scratch[_EARLIEST], scratch[_LATEST]
@@ -331,7 +331,7 @@ def _walk(  # type: ignore[no-untyped-def]
         zones[0, tail], zones[1, tail], zones[2, tail] = head, completed[head], root
         if root < 0:
             zones[0, tail], zones[1, tail] = -1, START
-    # No chain led to a compare-and-set that is left: it belongs to a circle of them.
+    # A compare-and-set that no chain reached belongs to a cycle of compare-and-sets.
     for at in range(low, high):
         if kind[at] == _CAS and claim[expected[at]] == at:
             named[0] = at
@@ -388,9 +388,9 @@ def _place(  # type: ignore[no-untyped-def]
     """Fill ``point`` with the place of each row in a linearization.
 
     The columns are the time of its chain, 1 if the chain's zone runs forward, the chain, and the
-    depth in it (-1 if the row is left out). A forward zone stands where it begins. A backward one
-    stands where its last operation begins, or at the end of the forward zone that contains this
-    moment.
+    depth in it (-1 if the row is left out). A forward zone is placed where it begins. A backward
+    one is placed where its last operation begins, or at the end of the forward zone that contains
+    this moment.
     """
     scratch = np.full((6, values + 3), -1, dtype=np.int64)
     zones = np.empty((5, kind.size), dtype=np.int64)

@@ -33,7 +33,7 @@ from hearsay.histories.op import FOREVER
 
 UNSEEN: Final = -1
 ODD: Final = -2
-"""Places without a position, as in ``lists``."""
+"""Special places: UNSEEN for an addition that no read shows, ODD for a read that fits no chain."""
 
 _CALLS: Final = ("add", "read", "remove", "contains")
 _ADD, _READ, _REMOVE, _CONTAINS = range(4)
@@ -58,8 +58,7 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its set are linearizable.
 
     The algorithm covers histories in which each element that was seen was added once. Besides
-    additions and questions for single elements there may be removals or reads of the whole set,
-    not both.
+    additions and membership queries, there may be removals or reads of the whole set, not both.
 
     Correctness: Without removals a set only grows, so the sets that were read form a chain. That
     orders reads and additions, except for the additions between two reads. An operation that found
@@ -79,7 +78,7 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def places(rows: Rows) -> tuple[Int64s, Int64s]:
-    """Return where each row stands among the sets that were read of its key.
+    """Return where each row stands among the sets that were read from its key.
 
     The algorithm needs to know no more about the sets that were read.
 
@@ -141,7 +140,7 @@ def _chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
 def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
     """Return the elements of a set that was read, paired with their types unless these are plain.
 
-    Return None if it is no set, or names an element twice.
+    Return None if the answer is not a set, or names an element twice.
     """
     if answer is not None and not isinstance(answer, tuple):
         return None
@@ -276,7 +275,7 @@ def _grown(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, place, fresh,
     by_value, named, moment, step,
 ):  # fmt: skip
-    """Decide about a set that was read whole and lost nothing.
+    """Judge a set that was read whole and from which nothing was removed.
 
     Fill in the earliest possible moment of each operation, and in ``step`` its rank among those at
     the same moment, -1 if it did not happen.
@@ -330,8 +329,8 @@ def _sort_out(  # type: ignore[no-untyped-def]
     """Note who added, found and missed each element, and fill in the level of each operation.
 
     The set at place p is the first to show the additions at level ``2 p``, and its reads are at
-    level ``2 p + 1``. Other additions that happened are above them all, and what is still higher
-    has no level. Return a code, and the number of distinct sets.
+    level ``2 p + 1``. Other additions that happened are above them all, and an even higher number
+    means that the row has no level. Return a code, and the number of distinct sets.
     """
     adder, found, missed = by_value[0], by_value[1], by_value[2]
     sets = 0
@@ -381,7 +380,7 @@ def _sort_out(  # type: ignore[no-untyped-def]
 def _one_by_one(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, by_value, named, moment, step
 ):
-    """Decide about elements that were added, and removed, once each if they were seen.
+    """Judge each element by itself; one that was seen must be added and removed at most once.
 
     Fill in ``moment`` and ``step`` as ``_grown`` does.
     """
@@ -437,7 +436,7 @@ def _sum_up(  # type: ignore[no-untyped-def]
 ):
     """Note for each element which operations added and removed it, or may have removed it.
 
-    Note also the operations that show from when on, and until when, it was there.
+    Also note the operations that show since when, and until when, it was there.
     """
     adder, remover, maybe, added_by, there_until, adders = by_value
     for at in range(low, high):

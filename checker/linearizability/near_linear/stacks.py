@@ -120,7 +120,7 @@ def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
     Returns:
         The steps in order, ``item + 1`` where an item goes in and ``-1 - item`` where it comes
         out; the items of a piece without a bottom; and for each step that puts an item into an
-        empty stack the moment from which on the stack must hold something (START for other steps).
+        empty stack the moment from which the stack must hold something (START for other steps).
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -203,8 +203,8 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
 
     ``items`` comes from ``_held``; row PUT becomes -1 for finished ones. Fill ``steps`` and
     ``since`` as ``_unstacked`` returns them. Return the number of steps, and the bounds of a piece
-    without a bottom, if any. A piece is a range of items. It falls apart before an item whose
-    beginning no other one covers.
+    without a bottom, if any. A piece is a range of items. It splits before an item whose beginning
+    no other item covers.
     """
     many = items.shape[1]
     covered = np.zeros(many + 1, dtype=np.int64)

@@ -1,6 +1,6 @@
 """Decide whether a text that is written, appended to and read whole is linearizable.
 
-If nothing was written or appended twice, each read tells to which text an append was made. The
+If nothing was written or appended twice, each read reveals to which text an append was made. The
 append is then a compare-and-set of whole texts, and ``registers`` decides. An append that nobody
 saw is a write that was overwritten unseen.
 
@@ -82,7 +82,7 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 
 
 class _Key:
-    """The operations on one key, and what its reads tell of them."""
+    """The operations on one key, and what its reads reveal about them."""
 
     def __init__(self, rows: Rows, key: int, initial: str) -> None:
         self._initial = initial
@@ -100,7 +100,7 @@ class _Key:
         self._place: dict[int, str] = {}
 
     def problem(self) -> Answer[Clash] | None:
-        """Return the answer if it is known without asking about a register, else None."""
+        """Return the answer if it is known without running the register algorithm, else None."""
         if any(self._kind[row] < 0 for row in self._rows) or not all(
             isinstance(text, str) for text in self._text.values()
         ):

@@ -24,7 +24,7 @@ def touching(rows: Rows) -> Int64s:
     """Return the keys on which some process has operations that touch."""
     process = rows.process
     bound = int(process.max(initial=0)) + 1
-    if bound > 8 * process.size + 1024:  # Too far apart for a table: number them anew.
+    if bound > 8 * process.size + 1024:  # Too sparse for a table: renumber them.
         names, process = np.unique(process, return_inverse=True)
         bound = names.size
     level = np.zeros(process.size, dtype=np.int64)

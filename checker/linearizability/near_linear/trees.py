@@ -3,7 +3,7 @@
 One kind of tree finds the greatest number of a range. The other kind adds to all numbers of a
 range at once, and finds the first number that is zero. A tree over n numbers is an array of 2 s
 entries, where s is the least power of two with s >= n. Number ``i`` is entry s + i, and entry k
-stands above the entries 2 k and 2 k + 1.
+is the parent of entries 2 k and 2 k + 1.
 
 Example: the tree of greatest numbers over 3, 1, 4 is [unused, 4, 3, 4, 3, 1, 4, START].
 """
@@ -18,7 +18,7 @@ from hearsay.checker.kernels.jit import inner_jit
 from hearsay.checker.linearizability.near_linear.base import START
 
 NOWHERE: Final = 2**40
-"""More than can ever be subtracted, so that a number that it was added to is never zero again."""
+"""An amount larger than all possible subtractions: adding it keeps a number from reaching zero."""
 
 
 @inner_jit
@@ -129,7 +129,7 @@ def first_zero(tree, delta):  # type: ignore[no-untyped-def]
 def last_of(following, at):  # type: ignore[no-untyped-def]
     """Return the end of the chain that begins at ``at``; an end is followed by itself.
 
-    Afterwards all of the chain leads there directly, so that long chains are walked only once.
+    Afterwards every link points straight to the end, so that long chains are walked only once.
     """
     last = at
     while following[last] != last:

@@ -1,8 +1,8 @@
 """Prune the search of lists and queues by the order that later answers reveal.
 
-While nobody looks, a list or a queue can be in as many states as its elements have orders, and
-these states never merge again.  But a later answer reveals the order, and a state that
-contradicts it is a dead end already.
+Until it is observed, a list or a queue can be in as many states as its elements have orders, and
+these states never merge again.  But a later answer reveals the order, and a state that contradicts
+it is a dead end already.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ class _ForesightedQueue(Queue):
     """A queue that refuses states from which its elements cannot come out as they did.
 
     An element cannot be queued behind one that came out later, and an element that an answered
-    dequeue returned was taken by no other.  Both are known only of elements that were enqueued
-    once and returned at most once.
+    dequeue returned was taken by no other dequeue.  Both are known only of elements that were
+    enqueued once and returned at most once.
     """
 
     def __init__(self, ops: Sequence[Op]) -> None:

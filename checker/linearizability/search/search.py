@@ -59,14 +59,13 @@ class Counted:
     """A proof by counting: a value was found more often than operations can have installed it.
 
     The value was found, then another one, then the first again, and so on.  Each time some
-    operation must have installed it anew.
+    operation must have reinstalled it.
 
     Attributes:
-        others: For each time, an operation that had found another value before; None if the
+        others: For each appearance, an operation that had found another value before; None if the
             object began with another value.
-        seers: For each time, an operation that found the value after that.
-        bringers: All operations that may have installed the value.  They are fewer than the
-            times.
+        seers: For each appearance, an operation that found the value after that.
+        bringers: All operations that may have installed the value: fewer than its appearances.
     """
 
     others: tuple[Op | None, ...]
@@ -96,7 +95,7 @@ class Stretch(Protocol):
         ...
 
     def stuck(self, positions: Sequence[int], budget: Budget) -> Stuck | None:
-        """Return where the ops at these ascending positions get stuck, or None if they may not."""
+        """Return where the ops at these ascending positions get stuck, or None if not proven."""
         ...
 
 
@@ -151,9 +150,9 @@ def search(
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
         traced: Whether to remember orders, which takes O(n) memory instead of O(window).
-        looks_ahead: Whether to use later answers, which is much faster.  Then the op of a
-            ``Stuck`` is only one by whose completion the search had found out; without, it is
-            the first completion that nothing explains.
+        looks_ahead: Whether to use later answers, which is much faster.  If so, ``Stuck.op`` is
+            merely where the search noticed the violation; otherwise it is the first completion that
+            nothing explains.
 
     Cost: exponential in the number of mutators open at once, linear in the history.
     """
@@ -262,8 +261,8 @@ _Frontier: TypeAlias = dict[tuple[_Where, int], list[_Entry]]
 class _Wave(Generic[State]):
     """The search, at one return, for configurations that have linearized the op with ``bit``.
 
-    ``goal`` has those that have, ``passed`` those that have not yet, and ``work`` those of
-    ``passed`` from which the search goes on.
+    ``goal`` holds the configurations that have linearized it, ``passed`` those that have not yet,
+    and ``work`` the members of ``passed`` to expand.
     """
 
     bit: int
@@ -444,7 +443,7 @@ class _Search(Generic[State]):
     def _successors(
         self, state: State, done: int, entry: _Entry
     ) -> Iterable[tuple[State, int, _Entry]]:
-        """Yield each configuration that follows by linearizing one operation more."""
+        """Yield each configuration that follows by linearizing one more operation."""
         step = self._model.step
         linearized = self._linearized(done, entry)
         for bit, op in self._mutators.items():

@@ -63,7 +63,7 @@ class WeakerChecker:
 
     def check(self, history: History, budget: Budget) -> Verdict:
         if self.condition is Condition.SEQUENTIAL:
-            # It takes long to import, and few histories are judged by it.
+            # Imported late: the import is slow, and few histories need it.
             from hearsay.checker.linearizability.weaker.sequential import (  # noqa: PLC0415
                 check_sequential,
             )

@@ -74,7 +74,7 @@ class Writes:
         return self._earliest_end[later] if later < len(self._starts) else FOREVER
 
     def fresh_until(self, op: Op) -> Nanos | None:
-        """Return until when what ``op`` saw may have been there.
+        """Return the last moment at which the value that ``op`` saw may have been current.
 
         The result is None if nobody had begun to write it when ``op`` ended.
         """
@@ -142,7 +142,7 @@ class _Newest:
     began: Nanos = _START
     by: Op | None = None
     left: dict[Hashable, Op] = field(default_factory=dict)
-    """The values seen before the present one, and the op that first saw another after each."""
+    """Each value seen before the present one, with the first op that then saw a different value."""
     present: Hashable | None = None
 
 
@@ -167,7 +167,7 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
 
 
 def _without(count: int, reason: str, history: History) -> Observations:
-    """Return the observations in ``history`` without ``count`` that the condition does not bind."""
+    """Return the observations in ``history``, minus ``count`` that the condition exempts."""
     observed = answers_in(history)
     if not count:
         return observed

@@ -27,7 +27,7 @@ _WORK_MAX: Final = 200_000
 
 
 def check_sequential(history: History, model: Model[State], budget: Budget) -> Verdict:
-    """Search for one order in which every key behaves as ``model`` and every process keeps its own.
+    """Search for one order in which each key behaves as ``model`` and process order is kept.
 
     The order has all answered operations and some of the indeterminate ones.  These may take
     effect at any time after their call, or never: each is its process's last.
@@ -139,7 +139,7 @@ class _Search(Generic[State]):
         return at
 
     def blocked(self) -> list[Op]:
-        """Return the operations that could not be next where the search came farthest."""
+        """Return the operations that could not be next where the search got farthest."""
         assert self.farthest is not None, "the search has run"
         return [
             program[done]
@@ -153,7 +153,7 @@ class _Search(Generic[State]):
 
 
 class _Oracle(Generic[State]):
-    """Decides which parts have no order that keeps that of every process."""
+    """Decides which parts are not sequentially consistent."""
 
     def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
         self._ops = ops
@@ -174,7 +174,7 @@ class _Oracle(Generic[State]):
 
 
 def _minimal(ops: Sequence[Op], model: Model[State], budget: Budget) -> Reduced:
-    """Reduce the operations to a smallest part without such an order."""
+    """Reduce the operations to a smallest part that is not sequentially consistent."""
     possible = [op for op in ops if not isinstance(op.outcome, Failed)]
     oracle = _Oracle(possible, model, budget)
     return Reduction(possible, _sources(possible, model), oracle).halved()
@@ -183,7 +183,7 @@ def _minimal(ops: Sequence[Op], model: Model[State], budget: Budget) -> Reduced:
 def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     """Return for each op all ops that may have installed what it saw, whenever that was.
 
-    If the model has no values, they are all that may have changed the same object.
+    If the model has no values, return all ops that may have changed the same object.
     """
     bringing: dict[Hashable, list[int]] = {}
     for position, op in enumerate(ops):

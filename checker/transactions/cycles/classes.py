@@ -146,7 +146,7 @@ CAUSAL_VIOLATION: Final = CycleClass(
     per_key=True,
 )
 PREFIX_VIOLATION: Final = CycleClass(
-    # Every rw edge comes right after a wr edge. States: the last edge was no wr (0), was one (1).
+    # Every rw edge comes right after a wr edge. States: the last edge was wr (1) or not (0).
     name="prefix-violation",
     first=RW,
     steps=({**_all(_WRITES, 0), WR: 1}, {**_all(_WRITES, 0), WR: 1, RW: 0}),

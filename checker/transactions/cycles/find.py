@@ -2,8 +2,8 @@
 
 Whether the graph has a cycle of one of Adya's classes is decided by linear tests, never by
 enumeration: they look for strongly connected components of the graph restricted to some kinds of
-edges, or of a layered graph. Only then a search looks for a short cycle. It goes breadth first
-over pairs of node and state, so it never takes one way twice, as a search over paths would.
+edges, or of a layered graph. Only then does a search look for a short cycle. It goes breadth first
+over pairs of node and state, so it never repeats work, as a search over paths would.
 """
 
 from __future__ import annotations
@@ -156,7 +156,7 @@ class _Region:
     def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges on cycles in which each rw edge follows an edge of ``after_write``.
 
-        All other dependencies may follow any edge. To decide this, each node is there twice:
+        All other dependencies may follow any edge. To decide this, each node has two copies:
         entered by an edge of ``after_write``, or by another one; rw edges leave only the first of
         the two.
         """
@@ -193,7 +193,7 @@ class _Hunt:
         self.undecided: list[str] = []
 
     def adya(self) -> None:
-        """Find cycles of G0 to G2 and their variants, from the worst class to the least."""
+        """Find cycles of G0 to G2 and their variants, from the worst class to the mildest."""
         settled: set[str] = set()
         for suffix in SUFFIXES:
             extras = EXTRAS[suffix]
@@ -300,8 +300,8 @@ class _Hunt:
     ) -> tuple[list[int], int]:
         """Return the edges of the shortest cycle found, and how many edges were looked at.
 
-        No further first edge is tried after a cycle of two, nor after as much work as the first of
-        ``limits`` if there is a cycle, or as the second if there is none.
+        The search stops at a cycle of length two, after ``limits[0]`` work if it has found a cycle,
+        or after ``limits[1]`` work if it has not.
         """
         region = self._region
         table, accepts = kind.table(extras), kind.accepting()

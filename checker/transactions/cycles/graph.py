@@ -54,7 +54,7 @@ class Adjacency:
 def is_of_kinds(kind: NDArray[Any], kinds: Iterable[int]) -> Bools:
     """Return which of these edges have one of ``kinds``.
 
-    Graphs of few transactions are asked this so often that ``np.isin`` would be too slow.
+    This is called so often on small graphs that ``np.isin`` would be too slow.
     """
     chosen = np.zeros(_KINDS, dtype=np.bool_)
     chosen[list(kinds)] = True

@@ -5,7 +5,8 @@ the shortest cycle that an automaton (``classes.CycleClass``) accepts.
 
 Example: two transactions missed each other's writes, so there is an rw edge from 0 to 1 and one
 back. ``walk_home`` starts with the first, finds the second at node 1, and is home after 2 edges if
-the automaton is that of G2-item. That of G-single forbids a second rw edge, so there is no cycle.
+the automaton is that of G2-item. The automaton of G-single forbids a second rw edge, so there is no
+cycle.
 """
 
 from __future__ import annotations
@@ -112,7 +113,7 @@ def closing(
         by_source: The edges to travel on, ordered by source so that earlier nodes of a topological
             order (of the components) come first.
         from_edges: The candidates.
-        reach: Room for one word a node.
+        reach: Room for one word per node.
         closes: One flag for each candidate, which is written.
     """
     for begin in range(0, len(from_edges), 62):  # 62 searches share one word, with a bit each.

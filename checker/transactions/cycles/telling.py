@@ -1,4 +1,4 @@
-"""Shorten cycles and turn them around, so that they are easy to follow."""
+"""Shorten and rotate cycles, so that they are easy to follow."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW
 from hearsay.histories.txn_columns import TxnColumns
 
 _SHORTENED_MAX: Final = 100
-"""Longer cycles (number of steps) stay as they are: the time grows with the square."""
+"""Cycles with more steps than this are not shortened, as that takes quadratic time."""
 
 
 def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
-    """Yield cycles in the form that is easiest to follow; of cycles that are alike, only one.
+    """Yield cycles in the form that is easiest to follow, but no two that are alike.
 
     Two cycles are alike if they have the same name and share a transaction.
     """
@@ -34,7 +34,7 @@ def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
     """Return a cycle in which everything is needed, and whose end contradicts what comes before.
 
     It rules out every model that ``cycle`` does. Its last step is a write that was missed, if it
-    has one. Of equal cycles, each begins with the same transaction.
+    has one. Equal cycles begin with the same transaction.
     """
     if cycle.name.endswith(("-process", "-realtime")):
         cycle = Cycle(cycle.name, _joined(cycle.steps))
@@ -51,7 +51,7 @@ def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
 
 
 def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Join successive steps of one process, which a graph has only for neighbours."""
+    """Join successive process-order steps, as the graph links only neighbouring transactions."""
     joined = [steps[0]]
     for step in steps[1:]:
         if step.kind == joined[-1].kind == PROCESS:
@@ -62,7 +62,7 @@ def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 
 def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
-    """Return a cycle in which one order of clients replaces as many steps as possible, or None."""
+    """Replace as many steps as possible by one process or realtime step; None if none can be."""
     size = len(cycle.steps)
     rows = [step.src for step in cycle.steps]
     process, invoked, completed = (

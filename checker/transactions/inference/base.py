@@ -38,8 +38,8 @@ class Writes:
 class LostUpdates:
     """Pairs of transactions that read one version and both replaced it.
 
-    ``count`` is the number of all pairs; the arrays hold the first of them. A slot is the version,
-    or the number of versions plus the key for the state before all writes.
+    ``count`` is the number of all pairs; the arrays hold the first few. A slot is the version, or
+    the number of versions plus the key for the state before all writes.
     """
 
     count: int
@@ -50,7 +50,7 @@ class LostUpdates:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inferred:
-    """Everything that the reads and writes of a history tell.
+    """Everything that the reads and writes of a history reveal.
 
     Attributes:
         columns: The history.
@@ -181,7 +181,7 @@ def find_lost_updates(columns: TxnColumns, writes: Writes, external: UInt8s) -> 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fans:
-    """Relations between many and many: each source comes before all targets of its slot.
+    """Many-to-many relations: each source comes before all targets of its slot.
 
     Attributes:
         source_slot, source_txn, source_kind: The slot and transaction of each source, and the kind
@@ -239,7 +239,7 @@ def distinct(numbers: NDArray[Any]) -> NDArray[Any]:
 
 
 def stable_order(numbers: NDArray[Any]) -> Int64s:
-    """Return where the numbers are, in ascending order; equal ones stay in their order.
+    """Return the indices that sort the numbers; equal numbers keep their order.
 
     The numbers must be below 2**32. This is ``np.argsort(numbers, kind="stable")``, but numpy sorts
     in linear time only numbers of 16 bits.

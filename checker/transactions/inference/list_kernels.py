@@ -107,7 +107,7 @@ def compare_lists(
     unordered: Array,
     problem: Array,
 ) -> None:
-    """Mark reads that are no prefix of the longest read of their key, and reads of bad elements.
+    """Mark reads that are not a prefix of their key's longest read, and reads of bad elements.
 
     An element is bad if nobody wrote it, or if its transaction failed.
     """
@@ -163,8 +163,8 @@ def judge_lists(
 ) -> None:
     """Compare each read with what its own transaction did to the key, and mark external reads.
 
-    The elements that the transaction appended before must be the end of the list, right behind
-    what it had read.
+    The elements that the transaction appended before must be the end of the list, right after what
+    it had read.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
@@ -256,7 +256,7 @@ def link_lists(
 ) -> int:
     """Add ww edges between the writers of consecutive versions; return how many.
 
-    ``after[v]`` becomes the first committed version behind v that another transaction wrote,
+    ``after[v]`` becomes the first committed version after v that another transaction wrote,
     ``first[k]`` the first committed version of the key, and ``last_txn[k]`` the transaction that
     wrote the last.
     """
@@ -265,8 +265,8 @@ def link_lists(
         m = longest[k]
         if m < 0 or unordered[k]:
             continue
-        # Backward from the last version. Of the committed versions behind: the next one, its
-        # transaction, and the next one that this transaction did not write.
+        # Go backward from the last version, tracking the next committed version, its transaction,
+        # and the next committed version that this transaction did not write.
         next_version = -1
         next_txn = -1
         next_other = -1
@@ -321,11 +321,11 @@ def link_list_reads(
     source_slot: Array,
     source_txn: Array,
 ) -> tuple[int, int]:
-    """Add the wr edges of reads and the rw edges of external reads, behind the first ``edges``.
+    """Add the wr edges of reads and the rw edges of external reads, after the first ``edges``.
 
-    If a transaction reads its own appends, the last element of another one tells from whom it
-    read. Reads of a key's last version become sources of the key's ``Fans``, since they precede
-    all appends that nobody saw. Return the numbers of edges and of sources.
+    If a transaction reads its own appends, the last element appended by another transaction shows
+    whom it read from. Reads of a key's last version become sources of the key's ``Fans``, since
+    they precede all appends that nobody saw. Return the numbers of edges and of sources.
     """
     sources = 0
     for t in range(len(offset) - 1):

@@ -80,7 +80,7 @@ class _Inference:
         )
 
     def judge_reads(self) -> None:
-        """Compare reads with that order and their own transaction, and the order with writers."""
+        """Check reads against the version order and their own transaction, then check appends."""
         columns, writes = self._columns, self._writes
         reads = columns.offset, columns.f, columns.key
         self._run.compare_lists(

@@ -107,9 +107,10 @@ def link_register_reads(
 ) -> tuple[int, int, int]:
     """Add wr edges; list readers, and writes that replaced what their transaction had read.
 
-    That may also have been read after an own write. A *slot* is the number of a version, or
-    ``versions`` plus the key for the state before all writes. Return the numbers of edges, of
-    sources (slot, reader), and of targets (slot, the version that its reader wrote instead).
+    The read may also have followed the transaction's own write. A *slot* is the number of a
+    version, or ``versions`` plus the key for the state before all writes. Return the numbers of
+    edges, of sources (slot, reader), and of targets (slot, the version that its reader wrote
+    instead).
     """
     edges = 0
     sources = 0

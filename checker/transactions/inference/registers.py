@@ -53,11 +53,11 @@ class _Successions:
 def infer_from_registers(columns: TxnColumns, options: RegisterOptions | None = None) -> Inferred:
     """Infer dependencies and anomalies of single reads.
 
-    Cost: O(n log n) in the size of the columns, with options times the concurrency.
+    Cost: O(n log n) in the size of the columns, times the concurrency if options are set.
     """
     run = engine(steps_of(columns))
     writes = index_writes(columns)
-    # A written nil cannot be told from the state before all writes.
+    # A written nil cannot be distinguished from the state before all writes.
     if None in columns.values:
         nil = [version for version, value in enumerate(columns.values) if value is None]
         writes.repeated[nil] = 1
@@ -146,7 +146,7 @@ def _ordered(
     cyclic = _cyclic_keys(columns, slots, later) if len(assumed.slot) else _NO_KEYS
     keep = later < versions
     keep[keep] = ~np.isin(columns.version_key[later[keep]], cyclic)
-    keep[: len(replaced.slot)] = True  # A cycle of these alone is one of transactions, too.
+    keep[: len(replaced.slot)] = True  # A cycle of these alone is also a transaction cycle.
     slots, later = slots[keep], later[keep]
     certain = _certainly_written(inferred, later) & ~_by_one_writer(inferred, slots, later)
     slots, later = slots[certain], later[certain]
@@ -169,7 +169,7 @@ def _ordered(
     link_fans(edges, fans, engine(steps_of(columns)))
     _link_assumed(inferred, edges, _interleaved(inferred, slots, later), _NO_KEYS)
     _link_assumed(inferred, edges, assumed, cyclic)
-    # What is cyclic without assumptions is a cycle of transactions, and reported as that.
+    # A key that is cyclic even without assumptions is reported as a cycle of transactions.
     if len(cyclic):
         cyclic = cyclic[~np.isin(cyclic, _cyclic_keys(columns, replaced.slot, replaced.version))]
     return replace(
@@ -188,7 +188,7 @@ def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
 
 
 def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
-    """Return the pairs of one transaction, whose first version was an intermediate one."""
+    """Return which pairs have both versions written by the same transaction."""
     writer, txn_of = inferred.writes.writer, inferred.writes.txn_of
     versions = len(writer)
     earlier = np.append(writer, np.full(len(inferred.columns.keys), -1, dtype=np.int32))[slots]
@@ -198,7 +198,7 @@ def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
 
 
 def _without_predecessor(inferred: Inferred, later: Int32s) -> Int32s:
-    """Return the versions certainly written before which only the initial state is known."""
+    """Return the certainly written versions whose only known predecessor is the initial state."""
     columns, writes = inferred.columns, inferred.writes
     final = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))
     final = final[inferred.committed[writes.txn_of[final]] == 1]
@@ -294,7 +294,7 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
         running = waiting.setdefault(touch.key, [])
         done = [each for each in running if completed[each.txn] < began]
         if done:
-            # What ended before one of these began precedes this transaction through that one.
+            # A transaction that ended before one of ``done`` began is covered by transitivity.
             newest = max(invoked[each.txn] for each in done)
             kept = frontier.get(touch.key, [])
             frontier[touch.key] = [each for each in kept + done if completed[each.txn] >= newest]
@@ -309,8 +309,8 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
 def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successions:
     """Return where two transactions each replaced a version of the other, in one key.
 
-    One version was then written between two of the other transaction, no matter which are read.
-    That is a cycle of writes, which no isolation level allows.
+    One version was then written between two versions of the other transaction, no matter which are
+    read. That is a cycle of writes, which no isolation level allows.
     """
     writes, version_key = inferred.writes, inferred.columns.version_key
     writer = writes.writer

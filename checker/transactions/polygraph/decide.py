@@ -1,7 +1,7 @@
 """Decide for which consistency models the transactions have an order.
 
-Where the order of writes is known, cycles tell what is wrong. Where nothing tells it, a model is
-kept if some order explains every read.
+Where the order of writes is known, cycles show what is wrong. Where it is unknown, a model is
+satisfied if some order explains every read.
 """
 
 from __future__ import annotations
@@ -108,7 +108,7 @@ class Orders:
         return not self._accesses.placed.all() and are_chains(self._accesses)
 
     def answer(self, model: str) -> Answer:
-        """Return whether the transactions have an order as ``model`` demands it."""
+        """Return whether the transactions have the order that ``model`` demands."""
         if model in DEMANDS:
             return self._demanded(model)
         if model in self.known:
@@ -156,7 +156,7 @@ class Orders:
         )
 
     def _cycles_tell(self, demand: Demand) -> bool:
-        """Return whether lists tell all that such an order depends on, so that cycles decide.
+        """Return whether lists reveal enough for cycles alone to decide this demand.
 
         Only the order of two appends that nobody saw is open. It matters only if two transactions
         may not write one key at the same time.
@@ -167,7 +167,7 @@ class Orders:
         return demand.by == "serial" or PROCESS in demand.without
 
     def _cycles_tell_of(self, model: str) -> bool:
-        """Return whether a model without a demand is kept if no cycle rules it out."""
+        """Return whether cycles alone decide ``model``, which has no entry in ``DEMANDS``."""
         if model in UNTESTED:
             return False
         if self._lists and "update-atomic" not in implied_by(model):

@@ -2,8 +2,8 @@
 
 They are tried in the order in which they ended. A write is blocked while some transaction has yet
 to read the version that it would replace. If that reader depends on the blocked write itself, the
-version that is there came too early. Execution is then taken back to before that version, which
-has to wait for the blocked write.
+current version came too early. Execution is then rolled back to before that version, which has to
+wait for the blocked write.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from hearsay.histories.columns import Int32s, Int64s
 
 _PATIENCE: Final = 8
 """A blocked write waits for its readers rather than going first, unless they are this many times
-further away (in the order that is tried) than the version that is there."""
+further away (in the order that is tried) than the current version."""
 
 _ASKED_MAX: Final = 10_000
 """At most this many nodes are looked at to find out whether a blocked one waits for itself."""
@@ -43,7 +43,7 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
         budget: Its deadline ends the attempt.
         run: The kernels.
 
-    Cost: O(n), and again for what is taken back.
+    Cost: O(n), plus the work that is rolled back.
     """
     plan = _plan(polygraph, src, dst, run)
     state = _beginning(polygraph, plan, dst)
@@ -57,8 +57,8 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
         size = run.circle(plan, state, blocked, _ASKED_MAX, asker, queue, found)
         turned = _turned(plan, state, found[:size] if size else np.array([blocked]))
         if not size:
-            # It can wait for the readers, or go before the version that is there. Do whatever
-            # changes the order less.
+            # It can wait for the readers, or go before the current version. Do whatever changes the
+            # order less.
             early, late = turned[0]
             wait = run.last_reader(plan, state, blocked) - plan.rank[blocked]
             if early < 0 or _PATIENCE * abs(plan.rank[late] - plan.rank[early]) >= wait:
@@ -68,14 +68,14 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
                 run.undo(plan, state, early)
                 _learn(plan, state, late, early)
                 break
-        else:  # None of these can be turned around.
+        else:  # None of these can be reversed.
             if size:
                 return False
     return False
 
 
 def _turned(plan: Plan, state: State, blocked: Int64s) -> list[tuple[int, int]]:
-    """Return for each blocked node the one that came too early and the one that must precede it.
+    """Return, per blocked node, the node that came too early and the node that must precede it.
 
     The pairs that are closest in rank come first.
     """

@@ -30,7 +30,7 @@ class Plan(NamedTuple):
     Attributes:
         after_from, after: Per node, the nodes that come after it.
         before_from, before: Per node, the nodes that come before it.
-        txn_of, moment: Per node its transaction, or -1, and what that does there.
+        txn_of, moment: Per node its transaction, or -1, and whether it begins or commits there.
         rank, node_at: Per node its place in the order that is tried first, and per place the node.
     """
 
@@ -68,9 +68,9 @@ class State(NamedTuple):
         log: The nodes as they were executed.
         blocked: The nodes that only a key keeps from being executed.
         obstacle: Per node that key, or -1.
-        current: Per key the entry that is there.
+        current: Per key the current entry.
         previous: Per entry the one that it replaced.
-        waiting: Per key, how many transactions have yet to read what is there.
+        waiting: Per key, how many transactions have yet to read the current entry.
         holder: Per key the transaction that began and is yet to write it, or -1.
         link: Shape (links, 2): which node must come before which, as was learned.
         link_after, link_before: Per node the last link that begins, or ends, there, or -1.
@@ -169,7 +169,7 @@ def circle(
 ) -> Any:
     """Find out whether a blocked node waits for itself.
 
-    Write the blocked nodes of such a circle into ``found`` and return how many there are.
+    Write the blocked nodes of such a cycle into ``found`` and return how many there are.
 
     Args:
         most: After this many nodes the search ends without finding anything.
@@ -258,7 +258,7 @@ def last_reader(plan: Plan, state: State, u: int) -> Any:
 
 
 def undo(plan: Plan, state: State, last: int) -> None:
-    """Take back what was executed, back to ``last`` and including it."""
+    """Undo the executed nodes, back to and including ``last``."""
     count = state.count
     u = -1
     while u != last:

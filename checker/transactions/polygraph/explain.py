@@ -1,4 +1,4 @@
-"""Explain why a few transactions have no order: what rules out either order of two writes."""
+"""Explain why a few transactions have no order: neither order of two writes is possible."""
 
 from __future__ import annotations
 
@@ -49,10 +49,10 @@ class _Against(NamedTuple):
     """A reason that rules out an order of two writes: the cycle that it would close.
 
     Attributes:
-        way: What shows in which order two transactions were; empty if the order of the two writes
-            is known by itself.
-        reader: The transaction that read the earlier write, although the way leads there from the
-            later one; -1 if the way leads from the later write to the earlier one.
+        way: The phrases that prove the order of two transactions; empty if the order of the two
+            writes is known by itself.
+        reader: The transaction that read the earlier write, although the path leads to it from the
+            later write; -1 if the path leads from the later write to the earlier one.
         rests_on: The numbers of the conclusions that it depends on.
         cycle: The steps of the cycle.
     """
@@ -64,7 +64,7 @@ class _Against(NamedTuple):
 
 
 class _Conclusion(NamedTuple):
-    """The order of two writes, and what rules out the other one."""
+    """The order of two writes, and the reason why the opposite order is impossible."""
 
     first: _Entry
     second: _Entry
@@ -172,7 +172,7 @@ class Reasons:
         self._after.setdefault(src, []).append(edge)
 
     def _against(self, first: _Entry, second: _Entry) -> _Against | None:
-        """Return what rules out that ``first`` was written before ``second``, or None."""
+        """Return the reason why ``first`` cannot have been written before ``second``, or None."""
         if self._is_known_before(second, first):
             return _Against()
         found = []
@@ -205,7 +205,7 @@ class Reasons:
     def _way(
         self, src: Moment, dst: Moment, *, is_of_knowledge: bool = False
     ) -> tuple[_Edge, ...] | None:
-        """Return the shortest way from one moment to another, or None.
+        """Return the shortest path from one moment to another, or None.
 
         If ``is_of_knowledge``, it leads only from transactions to those that knew of them, unless
         all transactions must have one order.
@@ -245,7 +245,7 @@ class Reasons:
                 self._add((reader, 0), missed)
 
     def _told(self, pair: tuple[_Entry, _Entry], one: _Against, other: _Against) -> Iterator[str]:
-        """Yield the conclusions that are needed, then what rules out either order of two writes."""
+        """Yield the needed conclusions, then why neither order of the two writes is possible."""
         needed = set(one.rests_on | other.rests_on)
         for number in range(len(self._concluded) - 1, -1, -1):
             if number in needed:
@@ -264,7 +264,7 @@ class Reasons:
     def _contradiction(
         self, first: _Entry, second: _Entry, one: _Against, other: _Against
     ) -> Iterator[str]:
-        """Yield what rules out that ``first`` came first, and what that ``second`` did."""
+        """Yield the reasons why neither ``first`` nor ``second`` can have come first."""
         if (other.reader >= 0, bool(other.way)) > (one.reader >= 0, bool(one.way)):
             first, second, one, other = second, first, other, one
         order, opposite = _order(first.writer, second.writer), _order(second.writer, first.writer)
@@ -277,7 +277,7 @@ class Reasons:
             yield f"If {order}: {self._reason(first, second, one)}"
             yield f"If {opposite}: {self._reason(second, first, other)}"
             return
-        # The state before all writes comes first, and a conclusion need not be told twice.
+        # The state before all writes comes first, and a conclusion need not be stated twice.
         if first.version >= 0 and other.way != (order,):
             how = (
                 self._reason(second, first, other) if other.way else "as lists that were read show"
@@ -290,7 +290,7 @@ class Reasons:
             yield f"But {_because(opposite, self._known(second, one))}"
 
     def _reason(self, first: _Entry, second: _Entry, against: _Against) -> str:
-        """Say in one sentence what rules out that ``first`` was written before ``second``."""
+        """Say in one sentence why ``first`` cannot have been written before ``second``."""
         known = self._known(second, against)
         if against.reader < 0:
             return known

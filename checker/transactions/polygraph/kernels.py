@@ -89,7 +89,7 @@ def prune(
     dst: Array,
     edges: int,
 ) -> tuple[int, int, int]:
-    """Look at each pair of entries of which it is open which was written first.
+    """Look at each pair of entries whose write order is still open.
 
     If one order would close a cycle, the other one holds: add edges for it and for what follows.
 
@@ -140,9 +140,9 @@ def prune(
 
 
 def complete(order: Array) -> bool:
-    """Add to an order what follows from it: what comes before u also comes before all after u.
+    """Extend an order to its transitive closure.
 
-    Return whether it is one: no node then comes before itself.
+    Return whether the result is acyclic: no node comes before itself.
 
     Args:
         order: ``order[u, v]`` is 1 if u comes before v.

@@ -1,8 +1,8 @@
 """Represent which transactions each transaction knew of, and find writes that it missed.
 
-There are two representations. ``Bits`` takes a bit for each two transactions. ``Clocks`` takes a
-number for each transaction and each chain of transactions (``visibility_kernels``), so it is small
-if few clients made many transactions. Both are computed in blocks that fit into memory.
+There are two representations. ``Bits`` takes a bit for each pair of transactions. ``Clocks`` takes
+a number for each transaction and each chain of transactions (``visibility_kernels``), so it is
+small if few clients made many transactions. Both are computed in blocks that fit into memory.
 """
 
 from __future__ import annotations
@@ -120,7 +120,7 @@ class Bits:
 
 
 class Clocks:
-    """Notes in column i of row t of how many transactions of chain ``first + i`` t knew.
+    """Stores in row t, column i how many transactions of chain ``first + i`` were known to t.
 
     Args and attributes are those of ``Bits``, and the chains.
     """
@@ -176,7 +176,8 @@ def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) ->
 
     Args:
         accesses: The reads and writes of the transactions.
-        process: Per transaction its process, if it also knew of the earlier ones of that.
+        process: Per transaction its process, if it also knew of the earlier transactions of that
+            process.
         run: The kernels.
     """
     key, txns = accesses.key, accesses.txns
@@ -201,7 +202,7 @@ def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) ->
 def _listed(room: int, find: Callable[[Int32s, Int32s], int]) -> Pairs:
     """Return the pairs that ``find`` writes into two arrays; it returns how many there are.
 
-    There is ``room`` for so many at first.
+    The arrays start with space for ``room`` pairs.
     """
     while True:
         one, other = (np.empty(room, dtype=np.int32) for _ in range(2))

@@ -23,13 +23,13 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""Roughly how many parts are examined; with large parts numba is worth its start."""
+"""Roughly how many parts are examined; with large parts numba is worth its start-up time."""
 
 _FOLLOWED_MAX: Final = 6
 """A person can follow a proof with this many transactions."""
 _PRIME: Final = 1009
 _FACTORS: Final = (541, 547, 557, 563)
-"""Numbers that mix transactions thoroughly, if these are multiplied by them modulo ``_PRIME``."""
+"""Factors that shuffle the transactions: each row is multiplied by one, modulo ``_PRIME``."""
 
 Infer = Callable[[TxnColumns], Inferred]
 
@@ -46,7 +46,7 @@ _KEEPING: Final = {"process": ", in the order of each process", "realtime": ", i
 def no_order(
     model: str, inferred: Inferred, words: Words, infer: Infer, budget: Budget, *, lists: bool
 ) -> Finding:
-    """Describe why a history has no order as ``model`` demands it.
+    """Describe why a history lacks the order that ``model`` demands.
 
     Args:
         model: A key of ``DEMANDS``.
@@ -104,8 +104,9 @@ def no_order(
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return few transactions that fail together, beginning with those that are ``near``.
 
-    Which ones are found depends on the order in which they are tried. If a person could not follow
-    so many, those around them are tried, too, in several other orders.
+    Which ones are found depends on the order in which they are tried. If more than
+    ``_FOLLOWED_MAX`` are found, the surrounding transactions are tried, too, in several other
+    orders.
     """
     rows = min((_smallest(left, fails) for left in (near, near[::-1])), key=len)
     if len(rows) <= _FOLLOWED_MAX:
@@ -117,12 +118,12 @@ def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> 
 
 
 def _smallest(left: Sequence[int], fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
-    """Return some of ``left`` that fail together, but not without any of them.
+    """Return a failing subset of ``left`` that stops failing if any one member is removed.
 
-    If some numbers fail, so must any others that contain them. Then the last number of the shortest
-    prefix that fails is needed. Together with it, a shorter part of that prefix fails, which yields
-    the next number, and so on. Prefixes are taken from either end in turn, so that little is left
-    if the numbers that are needed lie close together.
+    If a set of numbers fails, so must every superset. Then the last number of the shortest prefix
+    that fails is needed. Together with it, a shorter part of that prefix fails, which yields the
+    next number, and so on. Prefixes are taken from either end in turn, so that little is left if
+    the numbers that are needed lie close together.
 
     Cost: O(log n) calls of ``fails`` for each number returned.
     """

@@ -30,7 +30,7 @@ class Accesses:
         txns: Number of transactions, including that one.
         writer: Shape (e,), the transaction that wrote each version (an *entry*), ascending by key.
         key: Shape (e,), the key of each entry.
-        placed: Shape (e,), whether reads tell its place among all entries that are placed; those
+        placed: Shape (e,), whether reads reveal its place among all entries that are placed; those
             that are not come after these.
         reader_from, reader: Per entry the other transactions that read it.
         write_from, write: Per transaction the entries that it wrote, ascending.
@@ -58,7 +58,7 @@ class Polygraph:
         moments: Number of moments; these are the first nodes.
         begin, commit: Per transaction its nodes: two under snapshot isolation, otherwise the same.
         src, dst: Shape (edges,), the order that is known.
-        priority: Per node, roughly when it was.
+        priority: Per node, roughly when it happened.
     """
 
     accesses: Accesses
@@ -82,7 +82,7 @@ def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
     txns, versions, keys = len(columns.index), len(columns.values), len(columns.keys)
     final = (columns.f == WRITE) & (writes.final == 1) & (inferred.committed[writes.txn_of] == 1)
     made = np.flatnonzero(final)
-    # A slot is a version, or behind them the state of a key before all writes.
+    # Slots number the versions first, then each key's state before all writes.
     slots = np.concatenate([columns.argument[made], versions + np.arange(keys)])
     key = np.concatenate([columns.key[made], np.arange(keys, dtype=np.int32)])
     writer = np.concatenate([writes.txn_of[made], np.full(keys, txns, dtype=np.int32)])
@@ -166,14 +166,14 @@ def polygraph_of(
         is_snapshot: Whether a transaction may read at one moment and write at another.
     """
     counts = ~is_of_kinds(graph.kind, without)
-    # Auxiliary nodes continue what leads to a key's other ones. Most keys have nothing of the kind.
+    # Keep edges out of auxiliary nodes only for the few keys that have a kept edge into one.
     continued = np.zeros(len(inferred.columns.keys) + 1, dtype=np.bool_)
     continued[graph.key[counts & (graph.kind != ON) & (graph.dst >= graph.txns)]] = True
     counts &= (graph.kind != ON) | continued[graph.key]
     nodes, moments = graph.nodes + 1, graph.txns + 1
     node = np.arange(moments, dtype=np.int32)
     txns, beginning = node[:-1], node[-1]
-    # The beginning takes the first place behind the transactions from an auxiliary node.
+    # The initial state's node goes right after the transactions, so auxiliary nodes move up by one.
     src, dst = (ends[counts] + (ends[counts] >= beginning) for ends in (graph.src, graph.dst))
     columns = inferred.columns
     ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)

@@ -27,10 +27,10 @@ _ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NO
 class Refuter:
     """Tells which transactions on registers contradict a demand, unless that takes guessing.
 
-    For each two writes of a key, if one order would close a cycle, the other one must hold, and
-    that may decide about others. This is what ``explain.Reasons`` says in words.
+    For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
+    that may decide other pairs. This is what ``explain.Reasons`` says in words.
 
-    Hundreds of parts are asked about, so nothing is inferred anew for each of them.
+    Hundreds of parts are checked, so dependencies are inferred only once, for the whole history.
     """
 
     def __init__(self, inferred: Inferred, demand: Demand) -> None:
@@ -38,7 +38,7 @@ class Refuter:
         self._by = demand.by
         self._accesses = accesses = accesses_of(inferred, lists=False)
         self._is_certain = np.append(columns.outcome == OK, True)
-        # Both tables tell for each two transactions whether the second knew of the first.
+        # Both tables tell for each pair of transactions whether the second knew of the first.
         self._read = np.zeros((accesses.txns, accesses.txns), dtype=np.uint8)
         source = np.repeat(accesses.writer, np.diff(accesses.reader_from))
         self._read[source, accesses.reader] = 1
@@ -51,9 +51,9 @@ class Refuter:
             self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
 
     def narrowed(self) -> range:
-        """Return successive transactions that contradict the demand; none if all seem to fit.
+        """Return a range of transactions that contradict the demand, or an empty range.
 
-        An anomaly seldom lasts long, so ever longer parts are tried. That is cheaper than to begin
+        An anomaly seldom lasts long, so ever longer parts are tried. That is cheaper than beginning
         with the whole history, as time grows with the cube of their length.
         """
         txns = self._accesses.txns - 1

@@ -21,8 +21,7 @@ Words = NDArray[np.uint64]
 _PAIR_BYTES: Final = 40
 """The memory that it takes to list one pair of writes."""
 _EXECUTED_FROM: Final = 1_000
-"""The number of moments below which it takes longer to execute the transactions at once than to
-compare their writes before."""
+"""Up to this many moments, comparing writes first is faster than executing transactions first."""
 _ROOM: Final = 1024
 """Room that is always kept for this many more edges."""
 
@@ -40,11 +39,11 @@ class Answer(Enum):
 def solve(polygraph: Polygraph, budget: Budget) -> Answer:
     """Decide whether the transactions can be ordered.
 
-    First execute many transactions in the order in which they ended. If that fails, or if they are
-    few, find out which of two writes came first wherever the other order would close a cycle. Then
-    try what is left.
+    If there are many transactions, first execute them in the order in which they ended. If that
+    fails, or if they are few, find out which of two writes came first wherever the other order
+    would close a cycle. Then try what is left.
 
-    Cost: O(n log n) if they can be executed, otherwise a bit for each two transactions.
+    Cost: O(n log n) if they can be executed, otherwise a bit for each pair of transactions.
     """
     search = _Search(polygraph, budget)
     is_large = polygraph.moments > _EXECUTED_FROM
@@ -54,7 +53,7 @@ def solve(polygraph: Polygraph, budget: Budget) -> Answer:
 class _Choice(NamedTuple):
     """The state of the search before one of two writes was assumed to be the first.
 
-    If that leads nowhere, the other one was.
+    If that assumption fails, the other write came first.
     """
 
     edges: int
@@ -175,7 +174,7 @@ def sorted_forward(nodes: int, out: Adjacency, dst: Int32s, run: Any) -> Int64s 
 
 
 def _pairs(key: Int32s, entries: Int64s) -> tuple[Int32s, Int32s]:
-    """Return all pairs of these entries that are of one key; entries must be ascending by key."""
+    """Return all pairs of these entries that share a key; entries must be ascending by key."""
     place = np.arange(len(entries))
     later = np.searchsorted(key[entries], key[entries], side="right") - place - 1
     first = np.repeat(place, later)

@@ -62,8 +62,8 @@ def knows_no_better(
         sessions: Whether a transaction knows of the earlier ones of its process.
         converges: Whether all must agree on one order of the writes.
 
-    Cost: O(n log n), times the number of clients if ``causal``. If what clients may not know has
-    to be told apart from what they know, a bit for each two transactions.
+    Cost: O(n log n), times the number of clients if ``causal``. If clocks cannot decide, one bit
+    for each pair of transactions.
     """
     accesses = polygraph.accesses
     read = np.repeat(accesses.writer, np.diff(accesses.reader_from)), accesses.reader
@@ -97,7 +97,7 @@ def _judged(
     *,
     converges: bool,
 ) -> Answer:
-    """Decide the same if ``known`` tells who knew of whom, and ``assumed`` orders writes, too."""
+    """Decide whether no known write was missed; ``assumed`` holds extra orders of writes."""
     if known.sequence is None:
         return Answer.NO_ORDER
     found = []

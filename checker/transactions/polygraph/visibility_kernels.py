@@ -38,13 +38,13 @@ def link_chains(
 ) -> int:
     """Put the transactions of each process into one chain; return how many chains there are.
 
-    A process that begins after another one has made its last transaction continues its chain, as a
-    client does that gets a new process after a crash.
+    A process that begins after another one has made its last transaction continues its chain, as
+    when a client gets a new process after a crash.
 
     Args:
         last: Per process its last transaction.
         by_end: All transactions, ascending by ``ended``.
-        chain_of, latest: Per process its chain, and per chain its latest transaction; all -1.
+        chain_of, latest: Per process its chain, and per chain its latest transaction; must hold -1.
         spare: Room for the chains that may be continued.
         chain, place, previous: Per transaction its chain, its place there from 1 on, and the
             transaction before it there, or -1. These are written.
@@ -122,9 +122,9 @@ def overwritten_by_clock(
 ) -> int:
     """Find pairs of writers of a key, the first of which wrote before the second.
 
-    Of each chain, only the latest writer that the readers of a version knew of is paired with its
-    writer, and only if that one did not know of it. The other pairs follow. Return how many there
-    are; those that do not fit into ``src`` are only counted.
+    A version's writer is paired only with the latest writer in each chain that the version's
+    readers knew of, and only if it did not know of that writer itself. The other pairs follow.
+    Return how many there are; those that do not fit into ``src`` are only counted.
 
     Args:
         ranked, chain, place: The writers of all entries with their chains and places, ascending by
@@ -136,7 +136,7 @@ def overwritten_by_clock(
     edges = 0
     begin = 0
     while begin < len(key):
-        # The writers of this key of one chain are ranked[runs[r] .. runs[r + 1]].
+        # This key's writers in one chain are ranked[runs[r] .. runs[r + 1]].
         end = begin
         count = 0
         while end < len(key) and key[end] == key[begin]:
@@ -193,7 +193,7 @@ def overwritten_by_bits(
 
     Args:
         first, bit, reach: As in ``close``: which transactions know of each one.
-        stamp: Per entry, -1.
+        stamp: Scratch space, one number per entry; must hold -1.
     """
     edges = 0
     begin = 0
@@ -234,18 +234,18 @@ def overwritten_at_once(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find the same pairs if a transaction knows only of those that it read from.
+    """Find ordered pairs of a key's writers, if each transaction knows only whom it read from.
 
-    If ``latest`` has any room, it also knows of the earlier ones of its session, of which only the
-    latest writer of each key is paired. Return how many pairs there are; those that do not fit into
-    ``src`` are only counted.
+    If ``latest`` is not empty, a transaction also knows of the earlier ones of its session, of
+    which only the latest writer of each key is paired. Return how many pairs there are; those that
+    do not fit into ``src`` are only counted.
 
     Args:
         source, read_from, read_key: Per transaction from whom it read which keys, ascending by key.
         write_from, write_key: Per transaction the keys that it wrote, ascending.
         sequence: All transactions, those of a session one after another.
         session: Per transaction its session.
-        latest, stamp: Per key and per transaction, -1.
+        latest, stamp: Scratch space, per key and per transaction; must hold -1.
     """
     edges = 0
     for t in sequence:

@@ -9,15 +9,16 @@ step the model, go on, and go back where an answer does not fit.  Lowe (2017) re
 same.  ``depth_first.py`` is our version; its docstring has a picture and an example of its own.  It
 is fast where the first guesses are good, and slow where many configurations must be ruled out.
 
-Both searches work in turn until one of them is done.  The other one works breadth first, and the
-rest of this page explains it.  It is another algorithm of Lowe's, just-in-time linearization.  It
-goes through the events in time order and keeps all configurations that explain them so far.  Only
-when an operation returns must each configuration have linearized it, if need be after others.  So:
+That search alternates with a second one until either is done.  The second works breadth first, and
+the rest of this page explains it.  It is another algorithm of Lowe's, just-in-time linearization.
+It goes through the events in time order and keeps all configurations that explain them so far.
+Only when an operation returns must each configuration have linearized it, if need be after others.
+So:
 
 * A configuration needs bits only for operations that are open.  Memory depends on how many are
   open at one time, not on how long the history is.
 * A crashed operation stays open for ever, as it may take effect at any time.  A bit for each would
-  double the configurations every time, so crashed operations that ask for the same are counted.
+  double the configurations every time, so crashed operations with equal calls are counted.
 * A valid history has many linearizations.  The search first keeps few configurations, and goes
   back to keep more where it gets stuck.  Only a search that dropped none proves a violation.
 
@@ -37,8 +38,8 @@ One configuration is a row of 64-bit words.  If the slots need W words of bits, 
                                     its answer     is 0, as a guard for comparisons
 
 A *slot* belongs to an answered operation while it is open.  A *lane* belongs to crashed operations
-that ask for the same, for as long as anybody can notice their effect.  Both are reused.  An
-*observer*, such as a read, changes no state; a *mutator* may.
+with equal calls, for as long as anybody can notice their effect.  Both are reused.  An *observer*,
+such as a read, changes no state; a *mutator* may.
 
 An example
 ----------
@@ -83,13 +84,13 @@ The files
 A search goes through them in this order:
 
 * ``search.py`` is the entry: operations and a model go in, an answer comes out.
-* ``encode.py`` makes numbers of the operations, ``layout.py`` makes events, slots and lanes.
+* ``encode.py`` turns the operations into numbers, ``layout.py`` makes events, slots and lanes.
   ``told.py`` knows texts and sets; ``steps.py`` asks other models what follows from a state.
 * ``problem.py`` lists all arrays that the kernels share.
 * ``engine.py`` decides how many configurations to keep, and gives the kernel what it lacks.
-* ``depth_first.py`` is the search depth first.
-* ``kernel.py`` goes through the events.  It calls ``expand.py``, which linearizes one operation
-  more after a row, and ``rows.py``, which compares rows and stores them.
+* ``depth_first.py`` is the depth-first search.
+* ``kernel.py`` goes through the events.  It calls ``expand.py``, which linearizes one more
+  operation after a row, and ``rows.py``, which compares rows and stores them.
 * ``overdrawn.py`` proves some violations by counting, without a search.
 
 The kernels run as plain Python, for a debugger or ``print``, if ``NUMBA_DISABLE_JIT=1`` is in the

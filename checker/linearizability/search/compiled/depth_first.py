@@ -1,8 +1,8 @@
-"""Search depth first, as Porcupine does, beside the search that goes through the events.
+"""Search depth first, as Porcupine does, alongside the breadth-first search.
 
-This is the algorithm of Wing & Gong (1993) with the memory of Lowe (2017): linearize any operation
-that may come next, go on from there, and go back where nothing can follow.  It is done first where
-the first guesses are good, and ``engine.py`` lets it work in turn with the other search.
+This is the algorithm of Wing & Gong (1993) with the memoization of Lowe (2017): linearize any
+operation that may come next, go on from there, and go back where nothing can follow.  It finishes
+first where the first guesses are good, and ``engine.py`` alternates it with the other search.
 
 An operation may come next if it was invoked before the first return of an operation that is not
 linearized yet.  That return is the *deadline*.  An observer is linearized as soon as the state fits
@@ -18,12 +18,13 @@ Answered operations are numbered in the order of invocation.  One configuration 
     | state | first | done                                | used                                  |
     +-------+-------+-------------------------------------+---------------------------------------+
               the     bit i mod 64 W: operation i,          one word for each group of indeterminate
-              first   which was invoked later than            operations that ask for the same: how
+              first   which was invoked later than            operations with equal calls: how
               not     ``first``, is linearized                many of them have taken effect
               done
 
 All operations before ``first`` are linearized, and none that was invoked after ``first`` returned.
-So the bits form a ring that is as long as the most operations invoked while one is open.
+So the bits form a ring that is sized for the most invocations that occur while one operation is
+open.
 
 An example
 ----------
@@ -39,8 +40,8 @@ A register holds nil.  There are three answered operations:
     1,   first 1, done --2   return of 1   The read fits at once.  Now 1 must follow:
     2,   first 3                           All are linearized, in the order 0, 2, 1.
 
-Had operation 2 read 3, it would have been in the way of every order.  The latest deadline of all
-rows would have been its return: what had returned before can be explained, and this cannot.
+Had operation 2 read 3, it would have blocked every order.  The latest deadline of all rows would
+have been its return: what had returned before can be explained, and this cannot.
 """
 
 from __future__ import annotations
@@ -90,7 +91,7 @@ _ROWS_AT_FIRST: Final = 1 << 10
 
 
 class DepthFirst:
-    """One search depth first, which works as much as it is told to and then waits."""
+    """A depth-first search that does a given amount of work at a time, and can be resumed."""
 
     def __init__(self, operations: Operations, budget: Budget, step: Step | None) -> None:
         self._guess = guess = lay_out_guess(operations)
@@ -117,9 +118,9 @@ class DepthFirst:
         self._tried = with_known(tried, operations.steps)
 
     def answer_within(self, work: int) -> Answer[Refuted] | None:
-        """Make at most ``work`` rows more; return the answer if it is found.
+        """Make at most ``work`` more rows; return the answer if it is found.
 
-        A step of the model counts as many rows.
+        A step of the model counts as ``STEP_COSTS`` rows.
         """
         scalars = self._tried.scalars
         until = int(scalars[EXPLORED]) + work
@@ -157,9 +158,9 @@ class DepthFirst:
         return True
 
     def _refuted(self) -> Refuted:
-        """Return the proof: what returned before the latest deadline of all rows can be explained.
+        """Return the proof: the latest deadline of any row is a return that cannot be explained.
 
-        That return cannot.
+        All earlier returns can.
         """
         tried, operations = self._tried, self._operations
         rows, latest = int(tried.scalars[POOL]), tried.scalars[DEADLINE]
@@ -182,7 +183,7 @@ def _is_done(guess: Guess, row: Int64s, op: int) -> bool:
 
 @bare_inner_jit
 def _flip(guess: Guess, row: Int64s, op: int) -> None:
-    """Set the bit of an op that is linearized, or clear it as ``first`` is beyond the op."""
+    """Set the bit of an op that is linearized, or clear it once ``first`` has passed the op."""
     at = op % guess.bits.size
     row[_DONE + (at >> 6)] ^= bit_of(at)
 
@@ -237,7 +238,7 @@ def _find_places(tried: Tried) -> None:
 
 @bare_inner_jit
 def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) -> bool:
-    """Make in ``scratch`` what row ``at`` becomes by this op; return whether the op can follow."""
+    """Apply the op to row ``at``, writing to ``scratch``; return whether the op can follow."""
     row, before = tried.pool[at], np.int64(guess.after[op])
     if guess.observer[op] or _is_done(guess, row, op):
         return False
@@ -254,7 +255,7 @@ def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) ->
 
 @bare_inner_jit
 def _follow_group(mode: int, guess: Guess, tried: Tried, at: int, group: int) -> bool:
-    """Do the same with the next indeterminate op of a group, unless it would change nothing."""
+    """Apply a group's next op to row ``at``; return whether it fits and changes the state."""
     row = tried.pool[at]
     place = row.size - (guess.member_from.size - 1) + group
     member = guess.member_from[group] + row[place]
@@ -288,7 +289,7 @@ def _enter(tried: Tried, place: int, deadline: int) -> None:
 
 @bare_inner_jit
 def _choose(mode: int, guess: Guess, tried: Tried) -> int:
-    """Make in ``scratch`` the next row that follows the end of the path; go back if there is none.
+    """Build the next successor of the path's last row in ``scratch``; backtrack if it has none.
 
     Return ``FINISHED``, ``STUCK`` if nothing is left to try, or ``STEPS_MISSING``.  Choices are the
     answered ops, and after them the groups.
@@ -335,7 +336,7 @@ def advance(mode: int, guess: Guess, tried: Tried, until: int) -> int:
         place = _place(tried, tried.scratch)
         if not tried.places[place] and scalars[POOL] == tried.pool.shape[0]:
             return FULL
-        if scalars[DEPTH]:  # The choice is made, as nothing is lacking for it.
+        if scalars[DEPTH]:  # Nothing is missing, so this choice need not be retried.
             tried.choice[scalars[DEPTH] - 1] += 1
         if not tried.places[place]:
             _enter(tried, place, deadline)

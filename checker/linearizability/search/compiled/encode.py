@@ -37,11 +37,11 @@ from hearsay.histories.values import identity
 _SHIFT: Final = 2**50
 """Added to every sum, so that no state is negative: negative numbers are codes of ``rows.step``."""
 _CODES_MAX: Final = 2**31
-"""Codes above this are renumbered: times the number of values, a code must fit into 64 bits."""
+"""Codes above this are renumbered, as a code times the number of values must fit into 64 bits."""
 _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
 _BEYOND_COLUMNS: Final = FUNCTIONS.index("transfer")
-"""From this function on, calls hold more than columns do."""
+"""Calls of this function and of later ones carry more data than the columns hold."""
 
 
 class Steps(Generic[State]):
@@ -75,7 +75,7 @@ class Steps(Generic[State]):
 
 @dataclass(frozen=True, slots=True)
 class Encoded(Generic[State]):
-    """The operations of one object as numbers, and the way back.
+    """The operations of one object as numbers, and the tables to decode them.
 
     Attributes:
         operations: All but the failed ones.
@@ -165,12 +165,12 @@ def encode(
 
 
 def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
-    """Return the ops in these rows; columns make many ops faster than one after the other."""
+    """Return the ops in these rows; building them from columns is faster in bulk."""
     return ops.at(rows) if isinstance(ops, LazyOps) else [ops[row] for row in rows.tolist()]
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
-    """Return for each kind a number that kinds share if they ask for the same."""
+    """Return a number for each kind; kinds with equal calls get the same number."""
     if not (columns.outcome > _FAILED).any():  # Only indeterminate operations are compared by it.
         return np.arange(len(examples), dtype=np.int32)
     asked: dict[Hashable, int] = {}
@@ -180,10 +180,10 @@ def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
 def _sums(
     answered: Sequence[tuple[Call, Ok | None]], model: SumModel, count: int
 ) -> tuple[int, list[tuple[int, int]]] | None:
-    """Return the first sum, and for each kind what it needs and adds; None if that cannot be told.
+    """Return the initial sum and what each kind needs and adds, or None.
 
-    Sums are shifted so that all that can be reached are positive.  If some are too large for
-    that, or an answer is no sum, the result is None.
+    Sums are shifted so that all reachable ones are positive.  If some are too large for that, or an
+    answer is not a sum, the result is None.
     """
     first = model.first_sum
     pairs: list[tuple[int, int]] = []
@@ -203,8 +203,8 @@ def _kinds(
 ) -> tuple[Int32s, Int64s]:
     """Return the kind of each row, and for each kind the position of the first row that has it.
 
-    Rows have the same kind if they ask and are answered alike.  Kinds are numbered in the order of
-    first use.
+    Rows have the same kind if their calls and answers are equal.  Kinds are numbered in the order
+    of first use.
     """
     if (columns.f >= _BEYOND_COLUMNS).any():
         known: dict[Hashable, int] = {}

@@ -1,7 +1,7 @@
 """Drive the kernels: choose how many configurations to keep, and give them memory and steps.
 
-The search depth first begins.  If it is not done soon, it works in turn with the one that goes
-through the events, and the answer is that of whichever is done first.
+The depth-first search goes first.  If it does not finish soon, it alternates with the breadth-first
+search, and whichever finishes first gives the answer.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ from hearsay.histories.columns import Int32s, Int64s
 _FIRST_WIDTH: Final = 16
 """How many configurations to keep at first."""
 _WIDER: Final = 4
-"""How many times as many to keep at each further attempt."""
+"""The factor by which the number of configurations kept grows with each attempt."""
 _ATTEMPTS: Final = 4
 """How often to go back a little where the search is stuck, keeping more each time."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
@@ -69,14 +69,14 @@ _ATTEMPTS_BEFORE_NEARBY: Final = 3
 _FARTHER: Final = 4
 """How many times as far back each further attempt starts."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
-"""How many operations before the one that nothing explains are tried as a proof by themselves."""
+"""Sizes of the stretches before the stuck operation that are tried as proofs by themselves."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
 """How many configurations may be made for each of these sizes: a tenth of a second."""
 _EVENTS_BETWEEN: Final = 256
 """Events between two snapshots to which the search may go back."""
 _EVENTS_BETWEEN_MAX: Final = 1024
-"""The same where the search is easy, as entering the kernel costs as much as ten events there."""
+"""Events between snapshots where the search is easy: there a kernel call costs ten events."""
 _EASY_ROWS: Final = 4
 """The search is easy where it keeps no more configurations than this."""
 _ROWS_AT_FIRST: Final = 1 << 12
@@ -84,7 +84,7 @@ _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
 """Configurations between two looks at the clock: some tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
-"""How many configurations for each operation the search depth first may make at the beginning."""
+"""How many configurations per operation the depth-first search may make in its first turn."""
 _WORK_PER_STATE: Final = 50
 """How many configurations may be made for each one that may be kept."""
 
@@ -129,8 +129,8 @@ def decide(
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[Refuted]:
-    """Decide about several objects, one after the other.  They have no order together."""
-    assert not traced, "whoever wants an order does not look ahead"
+    """Judge several objects one after the other.  No common order is produced."""
+    assert not traced, "a traced search does not split objects"
     explored = 0
     undecided: Undecided | None = None
     for number in range(int(part.max(initial=-1)) + 1):
@@ -183,7 +183,7 @@ class _Snapshot:
 
 
 class _Won(Exception):
-    """The search depth first was done before the other one."""
+    """The depth-first search finished before the breadth-first search."""
 
     def __init__(self, answer: Answer[Refuted]) -> None:
         self.answer = answer
@@ -225,9 +225,9 @@ class _Run:
         self.whole: Operations | None = None
         """The operations that are laid out, if stretches of them may be judged by themselves."""
         self.rival: DepthFirst | None = None
-        """Another search, which gets as much time."""
+        """The depth-first search, which gets as much time as this one."""
         self.foresees = True
-        """Whether the search uses what is still to come."""
+        """Whether the search looks ahead at later answers."""
         self._shown: Refuted | None = None
         self._exact = self._snapshot()
         """The latest snapshot at which nothing had been dropped."""
@@ -247,7 +247,7 @@ class _Run:
             self._memory.scalars[ROWS] = 2 * rows
 
     def know(self, steps: KnownSteps | None) -> None:
-        """Take over all steps of the model, if they are known beforehand."""
+        """Load all steps of the model, if they are known beforehand."""
         self._memory = with_known(self._memory, steps)
 
     def answer(self) -> Answer[Refuted]:
@@ -311,7 +311,7 @@ class _Run:
             self._restore(self._snapshots[-min(_FARTHER ** (attempts - 1), len(self._snapshots))])
 
     def _thoroughly(self, width: int) -> int:
-        """Search from where nothing had been dropped, keeping more each time, until nothing is."""
+        """Search from the last exact snapshot, keeping more each time, until the result is sure."""
         while True:
             width = width * _WIDER if 0 < width * _WIDER <= self._budget.states_max else 0
             self._restore(self._exact)
@@ -382,7 +382,7 @@ class _Run:
                 self._snapshots = [self._exact]
                 scalars[TRUNCATED] = 1
             else:
-                assert status == PAUSED, "every status has its answer"
+                assert status == PAUSED, "all other statuses are handled above"
             if scalars[EXPLORED] > self.work_max:
                 raise _OutOfBudget(Cause.MEMORY_LIMIT)
             if status == PAUSED and self.rival is not None:

@@ -1,4 +1,4 @@
-"""Linearize one operation more after a row, and whatever then follows by itself.
+"""Linearize one more operation after a row, along with any that follow automatically.
 
 The package's docstring shows a row; rules are numbered as in ``kernel.py``.  Numba does not
 notice changes in this file: see ``rows.py``.
@@ -76,7 +76,7 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
 
 @bare_inner_jit
 def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
-    """Return whether something open that the row has not used can still install the value."""
+    """Return whether an open op that the row has not used can still install the value."""
     words = window.masks.shape[1]
     for word in range(words):
         left = window.masks[MUTATORS, word] & ~row[1 + word]
@@ -162,9 +162,9 @@ def _arrive(
     wave_op: int,
     traced: bool,
 ) -> bool:
-    """Keep what row ``source`` of the pool becomes by ``op``; return false if the pool is full.
+    """Add the result of applying ``op`` to row ``source``; return false if the pool is full.
 
-    ``scratch[0]`` holds the new row already, but for its state and the observers that this state
+    ``scratch[0]`` holds the new row already, except for its state and the observers that this state
     satisfies.
     """
     words = window.masks.shape[1]
@@ -282,9 +282,9 @@ def _expand_lanes(
 def _has_answered(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, op: int, after: int
 ) -> bool:
-    """Return whether an answered op that asks for the same as ``op`` also steps to ``after``.
+    """Return whether an answered op with the same call as ``op`` also steps to ``after``.
 
-    Then that one goes first, and the indeterminate one is not used (rule 6).
+    Then the answered op goes first, and the indeterminate one is not used (rule 6).
     """
     row = memory.pool[at]
     for word in range(window.masks.shape[1]):

@@ -3,16 +3,16 @@
 The package's docstring shows a row and an example.  Rules 1 to 5 are those of the search in
 Python (``hearsay.checker.linearizability.search.search``); these are added:
 
-6. If open operations do the same, the one that returns first is linearized first, and an answered
-   one before an indeterminate one.
+6. If open operations have the same effect, the one that returns first is linearized first, and an
+   answered one before an indeterminate one.
 7. An operation whose effect nobody can see is *hidden*: it is linearized right before the next
    *blind* one, which replaces the value whatever it was.
-8. A value is not left while someone needs it and nothing can install it again.
+8. A value is not replaced while someone needs it and nothing can install it again.
 9. An indeterminate write can do all that an indeterminate compare-and-set to the same value can.
    So a row that used up the latter and has the former left is none the worse for it.
 
-The kernel can be left and entered again at any row: it keeps everything in arrays, and to expand
-a row twice changes nothing.
+The kernel can be left and entered again at any row: it keeps everything in arrays, and expanding a
+row twice changes nothing.
 """
 
 from __future__ import annotations
@@ -105,9 +105,9 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
 
 @bare_inner_jit
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
-    """Note which lanes hold writes that can stand for the ops of this lane, or it for theirs.
+    """Record which lanes of writes can substitute for this lane's ops, and vice versa.
 
-    An op that must come after another one stands for none, and none for it (rule 9).
+    An op that must come after another op takes no part in such substitutions (rule 9).
     """
     op = window.lane_op[lane]
     if problem.after[op] >= 0:
@@ -145,7 +145,7 @@ def _invoke(
 ) -> int:
     """Open the op; if it observes, linearize it in all rows whose state fits its answer.
 
-    Return ``FINISHED``, or what is lacking.
+    Return ``FINISHED``, or ``TRAILS_FULL`` or ``STEPS_MISSING``.
     """
     scalars = memory.scalars
     observer = problem.certain[op] and problem.observer[op]
@@ -155,7 +155,7 @@ def _invoke(
     if observer:
         if traced and memory.trail_op.size - scalars[TRAILS] < scalars[ROWS]:
             return TRAILS_FULL
-        # Look for steps that the model must tell before anything changes: this is entered again.
+        # Look for missing steps before changing anything, as this call is then repeated.
         for at in range(scalars[ROWS] if mode == TABLE else 0):
             memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[at, 0], kind)
             if scalars[MISSES]:
@@ -188,7 +188,7 @@ def _free(window: Window, lane: int) -> None:
 
 @bare_inner_jit
 def _expire(window: Window, memory: Memory, lane: int) -> None:
-    """Free a lane, as nobody can see any more what its members do, and clear its counts."""
+    """Free a lane whose members can no longer be noticed, and clear its counts."""
     _free(window, lane)
     place = 1 + 2 * window.masks.shape[1] + (lane >> 2)
     keep = ~(np.int64(0xFFFF) << np.int64(LANE_BITS * (lane & 3)))
@@ -244,7 +244,7 @@ def _linearize(
 ) -> int:
     """Replace the frontier by all rows that follow from it and have linearized the op.
 
-    Return ``FINISHED``, ``STUCK`` if there are none, or why the kernel must be left before.
+    Return ``FINISHED``, ``STUCK`` if there are none, or why the kernel must stop early.
     """
     scalars = memory.scalars
     if not _seed(problem, window, memory, op):
@@ -283,7 +283,7 @@ def _linearize(
 
 @bare_inner_jit
 def _strike_out(problem: Problem, memory: Memory, op: int) -> None:
-    """Clear the bit of an op that all rows have linearized.  Rows that differ still do."""
+    """Clear the bit of an op that all rows have linearized.  Distinct rows stay distinct."""
     place, keep = 1 + (problem.slot[op] >> 6), ~bit_of(problem.slot[op])
     for at in range(memory.scalars[ROWS]):
         memory.frontier[at, place] &= keep
@@ -321,7 +321,7 @@ def advance(
         elif problem.event_type[scalars[EVENT]] == EXPIRE:
             _expire(window, memory, op)
         else:
-            # Mostly all rows have linearized the op already, and none has to be made.
+            # Usually all rows have linearized the op already, and no new row is needed.
             if scalars[IN_WAVE] or not _is_done(problem, window, memory, op):
                 status = _linearize(mode, problem, window, memory, op, width, limit, traced)
             else:

@@ -34,7 +34,7 @@ of them both ways would double the configurations every time."""
 
 @dataclass(frozen=True, slots=True)
 class KnownSteps:
-    """All steps of a model: the states (``values``) after those in ``keys``, and after others.
+    """All steps of a model: ``keys[i]`` leads to ``values[i]``, any other key to ``otherwise``.
 
     A key is the number of a state, times the number of kinds, plus the kind.
     """
@@ -142,8 +142,8 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
     Args:
         operations: What happened.
         look_ahead: For registers, whether to drop configurations that cannot explain what is
-            still to come.  Without, the search gets stuck at the first completion that nothing
-            explains, with it perhaps earlier.
+            still to come.  Without it, the search gets stuck at the first completion that nothing
+            explains; with it, perhaps earlier.
     """
     certain = operations.completed != FOREVER
     rows = np.flatnonzero(certain | (operations.observer == 0))
@@ -160,7 +160,7 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
 
 
 def lay_out_guess(operations: Operations) -> Guess:
-    """Lay these operations out for the search depth first."""
+    """Lay these operations out for the depth-first search."""
     rows = np.flatnonzero((operations.completed != FOREVER) | (operations.observer == 0))
     part = operations if rows.size == operations.kind.size else operations.only(rows)
     begun, ended = _events(part)
@@ -202,7 +202,7 @@ def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) ->
 def _events(part: Operations) -> tuple[Int32s, Int32s]:
     """Return the numbers of the events at which each op is invoked and returns, shapes (n,).
 
-    At one instant invocations come first; what never returns does so at ``_NEVER``.
+    At one instant invocations come first; an op that never returns gets ``_NEVER``.
     """
     returning = np.flatnonzero(part.completed != FOREVER)
     order = returning[np.argsort(part.completed[returning], kind="stable")]
@@ -216,7 +216,7 @@ def _events(part: Operations) -> tuple[Int32s, Int32s]:
 def _number_events(
     invoked: Int64s, completed: Int64s, order: Int64s, invoked_at: Int32s, returned_at: Int32s
 ) -> None:
-    """Fill ``invoked_at`` and ``returned_at``; ``order`` has the ops as they return."""
+    """Fill ``invoked_at`` and ``returned_at``; ``order`` has the ops in order of return."""
     begun = 0
     for ended in range(order.size):
         op = order[ended]
@@ -229,7 +229,7 @@ def _number_events(
 
 
 def _after(part: Operations) -> Int32s:
-    """Return for each op the one of its process that ends at the very instant it begins, or -1."""
+    """Return each op's predecessor in its process if the two touch in time, else -1."""
     after = np.full(part.process.size, -1, dtype=np.int32)
     order = np.argsort(part.process, kind="stable")
     earlier, later = order[:-1], order[1:]
@@ -452,7 +452,7 @@ def _foresee(
             in_time[op] = installed[need[op]]
     free = needer_from[1:].copy()
     latest = np.full(needer_from.size, _NEVER, dtype=np.int32)
-    # Backwards, as ``least`` is about an op and all later ones that need the same value.
+    # Backwards, as ``least`` covers an op and all later ones that need the same value.
     for needer in range(need.size - 1, -1, -1):
         if need[needer] != ANY:
             value = np.int64(need[needer])

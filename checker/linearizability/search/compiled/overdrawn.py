@@ -1,11 +1,11 @@
-"""Prove by counting that a value came more often than operations can have installed it.
+"""Prove by counting that a value appeared more often than operations can have installed it.
 
 A search would have to try all ways to use up indeterminate operations; counting them takes no
 time.  An operation that found a value shows that this value, and no other, was there at some
-moment of its interval.  Suppose that operations follow one another which found another value,
-then v, another value, v again, and so on.  Then v was installed anew before each of those that
-found it: by different operations, of which none returned before the first of the others began,
-and none began after the last v was answered.
+moment of its interval.  Suppose that successive operations found another value, then v, another
+value, v again, and so on.  Then v was installed again before each operation that found it, each
+time by a different installer.  None of these installers returned before the sequence began, and
+none began after it ended.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ _BEFORE_ALL: Final = -(2**63)
 
 @dataclass(frozen=True, slots=True)
 class Overdrawn:
-    """The proof that a value came more often than it can have been installed.
+    """The proof that a value appeared more often than it can have been installed.
 
     Attributes:
-        others: For each time, the row of an op that had found another value before, or
+        others: For each appearance, the row of an op that had found another value before, or
             ``NOBODY`` if the register began with another one.
-        seers: For each time, the row of an op that found the value after that.
-        bringers: The rows of all ops that may have installed the value.  They are fewer than the
-            times.
+        seers: For each appearance, the row of an op that found the value after that.
+        bringers: The rows of all ops that may have installed the value.  There are fewer of them
+            than appearances.
     """
 
     others: tuple[int, ...]
@@ -44,7 +44,7 @@ class Overdrawn:
 
 
 def overdrawn(operations: Operations) -> Overdrawn | None:
-    """Return the proof that is complete earliest, or None if no value came too often.
+    """Return the proof that is complete earliest, or None if no value appeared too often.
 
     Cost: O(n log n) steps in Python.
     """
@@ -114,9 +114,9 @@ class _Seers:
 
 
 def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]:
-    """Return two rows for each time that the value was there anew.
+    """Return two rows for each time that the value appeared.
 
-    The first is an op that found another value (``NOBODY`` at first), the second one that found
+    The first is an op that found another value (``NOBODY`` at first), the second an op that found
     this value after that.
     """
     times = [(NOBODY, mine.next(_BEFORE_ALL))]
@@ -134,9 +134,9 @@ def _short(
     """Return the first stretch of ``times`` for which there are too few possible installers."""
     began: list[int] = operations.invoked[bringers].tolist()
     ended: list[int] = np.sort(operations.completed[bringers]).tolist()
-    # The times from ``start`` to ``at`` need as many installers.  There are those that began
-    # before the end, less those that were over before the beginning.  ``best`` belongs to the
-    # start at which they are the fewest.
+    # Each appearance from ``start`` to ``at`` needs its own installer.  The candidates are the
+    # installers that began before the end, minus those that finished before the beginning.
+    # ``best`` belongs to the start with the largest shortfall.
     best, start = _BEFORE_ALL, 0
     for at, (other, seer) in enumerate(times):
         over = 0 if other == NOBODY else bisect_left(ended, int(operations.invoked[other]))

@@ -9,7 +9,7 @@ from hearsay.histories.columns import Int32s, Int64s, UInt8s
 ANY: Final = -1
 """A kind that needs ``ANY`` fits every state; one that puts ``ANY`` leaves the state as it is."""
 ASK: Final = -2
-"""A kind puts this if only the table of steps tells the state afterwards."""
+"""A kind puts this if only the table of steps gives the next state."""
 
 REGISTER: Final = 0
 COUNTER: Final = 1
@@ -50,7 +50,7 @@ class Problem(NamedTuple):
         need, put: See ``rows.step``.
         asks: What it asks for, whatever the answer.
     Per value, only for ``REGISTER``:
-        needer_from: Where its needers start in ``least_in_time``, with one entry more at the end.
+        needer_from: Where its needers start in ``least_in_time``, with one extra entry at the end.
         least_in_time: Per needer in order of invocation, the least ``in_time`` of it and all
             later ones.
     Per group:
@@ -89,7 +89,7 @@ class Window(NamedTuple):
     Per lane:
         lane_op: A member, or -1 while unused.
         lane_count: How many members were invoked.
-        lane_writer: The lane of writes of what its members install, which may be itself, or -1.
+        lane_writer: The lane (perhaps this one) of writes that install the same value, or -1.
         slack: Room for the calculations of ``rows._makes_up``.
     Per value, only for ``REGISTER``:
         installed: How many of its installers were invoked.
@@ -149,19 +149,19 @@ class Memory(NamedTuple):
 
 
 class Guess(NamedTuple):
-    """The history for the search depth first, whose kernel only reads it.
+    """The history for the depth-first search, whose kernel only reads it.
 
     Per answered op, in the order of invocation:
         begun, ended: The events at which it is invoked and returns.
         after: The op of its process that must come first, as the two touch in time, or -1.
         op_kind, observer: As in ``Problem``.
-    Per group of indeterminate ops that ask for the same:
-        member_from: Where its members start in the next three, with one entry more at the end.
+    Per group of indeterminate ops with equal calls:
+        member_from: Where its members start in the next three, with one extra entry at the end.
     Per member, in the order of invocation:
         member_begun, member_after, member_kind: As for the answered ones.
     Per kind:
         need, put: See ``rows.step``.
-    ``bits`` is as long as a row has bits.
+    The length of ``bits`` is the number of "done" bits in a row.
     """
 
     begun: Int32s
@@ -179,7 +179,7 @@ class Guess(NamedTuple):
 
 
 class Tried(NamedTuple):
-    """All that the search depth first remembers.
+    """All that the depth-first search remembers.
 
     ``pool`` has all rows that were made, and ``deadline`` the event by which an op must follow in
     each.  ``places`` is a hash table with the numbers of the rows, counted from 1, as 0 is an empty
@@ -206,11 +206,11 @@ COVERED: Final = 2  # A row at least as good has come since.
 
 EVENT: Final = 0  # The event that comes next.
 ROWS: Final = 1  # Rows in the frontier.
-IN_WAVE: Final = 2  # Whether the pool has rows of this return, with which to go on.
+IN_WAVE: Final = 2  # Whether the pool holds unfinished work for this return.
 SEEDED: Final = 3  # Rows of the frontier that are in the pool already.
 EXPANDED: Final = 4  # Rows of the pool that need no more work.
 POOL: Final = 5  # Rows in the pool.
-GOALS: Final = 6  # Those with the flag GOAL.
+GOALS: Final = 6  # Pool rows with the flag GOAL.
 EXPLORED: Final = 7  # Configurations made since the search began.
 STAMP: Final = 8  # The number of this return, for ``Memory.stamps``.
 TRAILS: Final = 9  # Entries of orders.
@@ -219,7 +219,7 @@ TRUNCATED: Final = 11  # Whether configurations were dropped, so that being stuc
 RETURNED: Final = 12  # Operations that have returned.
 KNOWN: Final = 13  # Steps of the model in the table.
 OTHERWISE: Final = 14  # The state after steps that are not in the table, or ASK.
-DEPTH: Final = 15  # Rows on the path of the search depth first.
+DEPTH: Final = 15  # Rows on the path of the depth-first search.
 DEADLINE: Final = 16  # The latest deadline of all its rows.
 SCALARS: Final = 17
 """Places in ``Memory.scalars`` and ``Tried.scalars``."""
@@ -228,7 +228,7 @@ FINISHED: Final = 0  # All events are explained.
 STUCK: Final = 1  # No row can linearize the op that returns.
 FULL: Final = 2  # The pool needs more rows.
 STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
-PAUSED: Final = 4  # It has done as much as it was told to.
+PAUSED: Final = 4  # The kernel has done the requested amount of work.
 TRAILS_FULL: Final = 5  # Orders need more room.
-TRUNCATING: Final = 6  # It is about to drop configurations for the first time.
-"""Why the kernel came back."""
+TRUNCATING: Final = 6  # The kernel is about to drop configurations for the first time.
+"""Why the kernel returned."""

@@ -2,9 +2,9 @@
 
 The package's docstring shows a row; rules are numbered as in ``kernel.py``.
 
-Numba compiles a cached kernel anew only if the file that defines it has changed.  Commands and
-tests make up for that (``harness/kernel_cache.py``).  Elsewhere, touch ``kernel.py`` after a
-change in this file.
+Numba recompiles a cached kernel only if the file that defines it has changed.  Commands and tests
+make up for that (``harness/kernel_cache.py``).  Elsewhere, touch ``kernel.py`` after a change in
+this file.
 """
 
 from __future__ import annotations
@@ -45,16 +45,16 @@ _MISSING: Final = -2
 _GUARDS: Final = -0x7FFF_7FFF_7FFF_8000
 """The top bit of every lane, as a signed word."""
 _DE_BRUIJN: Final = np.uint64(0x03F79D71B4CB0A89)
-"""Any six neighboring bits of it differ from all others, and so tell how far it was shifted
-(Leiserson, Prokop & Randall 1998)."""
+"""A constant in which every window of six bits is unique, so its top six bits reveal how far it was
+shifted (Leiserson, Prokop & Randall 1998)."""
 _NUMBERS: Final = np.zeros(64, dtype=np.int64)
-"""From the six bits to the shift."""
+"""The shift that each six-bit window of ``_DE_BRUIJN`` stands for."""
 _NUMBERS[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64)]] = np.arange(64)
 
 
 @bare_inner_jit
 def mixed(word: int) -> int:
-    """Hash a word to a number that is not negative, as MurmurHash3 does in the end."""
+    """Hash a word to a non-negative number with the finalizer of MurmurHash3."""
     bits = np.uint64(word)
     bits ^= bits >> np.uint64(33)
     bits *= np.uint64(0xFF51AFD7ED558CCD)
@@ -117,7 +117,7 @@ def copy(target: Int64s, source: Int64s) -> None:
 
 @bare_inner_jit
 def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether ``better`` owes and used no more, both being alike in the rest (rule 4)."""
+    """Return whether ``better`` owes and used no more than ``worse``, all else equal (rule 4)."""
     for at in range(1 + words, 1 + 2 * words):
         if better[at] & ~worse[at]:
             return False
@@ -130,7 +130,7 @@ def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
 
 @bare_inner_jit
 def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether ``better`` has a write left for each operation that it used more (rule 9)."""
+    """Return whether ``better`` has a spare write for each extra operation it used (rule 9)."""
     # For each lane of writes: how many more ``better`` has left than ``worse``, less those that
     # must stand for other operations that install the same value.
     slack = window.slack
@@ -235,7 +235,7 @@ def compact(memory: Memory, roots: Int32s) -> None:
     """Forget the orders that neither a row nor one of ``roots`` needs, and renumber the rest."""
     scalars = memory.scalars
     count = scalars[TRAILS]
-    # The entry more is for trail -1, the empty order: it must stay -1.
+    # The extra entry is for trail -1, the empty order: it must stay -1.
     moved = np.full(count + 1, -1, dtype=np.int32)
     for at in range(scalars[ROWS]):
         _mark(memory, moved, memory.frontier_trail[at])

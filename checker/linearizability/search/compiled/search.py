@@ -1,4 +1,4 @@
-"""The entry to the compiled search, which takes and answers what the search in Python does."""
+"""The entry point of the compiled search, with the same interface as the search in Python."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def search_window(
     Cost: the import of numba.  Memory is O(n) for the encoded operations, and O(window) for the
     search unless it is traced.
     """
-    # Objects that are judged apart have no order together, and no first impossible answer.
+    # Objects that are judged separately have no common order, and no first impossible answer.
     encoded = encode(ops, model, columns, apart=looks_ahead and not traced)
     answer = decide(
         encoded.operations, budget, step=encoded.steps, traced=traced, look_ahead=looks_ahead

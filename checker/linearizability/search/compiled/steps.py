@@ -1,4 +1,4 @@
-"""Tell the kernels the steps of a model that they lack (mode ``TABLE``)."""
+"""Supply the kernels with the model steps that they lack (mode ``TABLE``)."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
     """
     scalars = memory.scalars
     count = int(scalars[MISSES])
-    # Mostly one step is missing, and ``unique`` takes longer than that step.
+    # Usually one step is missing, and ``unique`` takes longer than that step.
     keys = memory.misses[:1].copy() if count == 1 else np.unique(memory.misses[:count])
     values = np.fromiter(
         (step(int(key) // kinds, int(key) % kinds) for key in keys), np.int64, keys.size
@@ -47,7 +47,7 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
 
 
 def with_known(memory: _Table, known: KnownSteps | None) -> _Table:
-    """Return the same memory with all steps of a model, or ready to ask for them if it is None."""
+    """Return the memory with all ``known`` steps loaded; given None, it will ask for each step."""
     memory.scalars[OTHERWISE] = ASK if known is None else known.otherwise
     return memory if known is None else _learned(memory, known.keys, known.values)
 

@@ -1,8 +1,8 @@
-"""Say beforehand what the operations on texts and sets do, so that no model must be asked.
+"""Precompute what operations on texts and sets do, so that the model need not be asked.
 
 Texts: Most texts that appends can make are never read.  They are all alike: whatever is appended,
-no read can follow before the next write.  So they are one state, *lost*.  The others are the texts
-that were read, and those that become one of them by appends.
+no read can follow before the next write.  So they are one state, *lost*.  The other states are the
+texts that were read, and the texts that appends can turn into one of these.
 
 Sets: While nobody reads the whole set, each element is an object of its own.  It is there or not.
 """
@@ -32,14 +32,14 @@ _NEITHER: Final = 2
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Told:
-    """The effect of the operations of each kind, in numbers of states.
+    """The effect of the operations of each kind, in terms of state numbers.
 
     Attributes:
         initial: The first state.
         states: The states by number.  A number beyond them stands for a lost text.
         pairs: What each kind needs and puts, as in ``rows.step``.
-        steps: What the kinds do that put ``ASK``.
-        part: For each kind the number of its object, if they are several.
+        steps: The steps of the kinds that put ``ASK``.
+        part: For each kind the number of its object, if there are several.
     """
 
     initial: int
@@ -70,7 +70,7 @@ def _of_texts(examples: Sequence[Op], model: Text) -> Told:
     texts = list(dict.fromkeys(text for text in map(_read, examples) if text is not None))
     numbers = {text: number for number, text in enumerate(texts)}
     steps: list[tuple[int, int]] = []
-    for after, text in enumerate(texts):  # It grows meanwhile.
+    for after, text in enumerate(texts):  # The list grows during the loop.
         for size in sizes:
             for kind in pieces.get(text[-size:], ()) if size <= len(text) else ():
                 before = numbers.setdefault(text[:-size], len(texts))
@@ -86,7 +86,7 @@ def _of_texts(examples: Sequence[Op], model: Text) -> Told:
             case Append(element=piece) if piece:
                 pairs.append((ANY, ASK))
             case Read() if isinstance(op.outcome, Ok):
-                # No text is equal to an answer that is none.
+                # An answer that is not a text matches no state.
                 answer = _read(op)
                 pairs.append((lost + 1 if answer is None else numbers[answer], ANY))
             case _:
@@ -106,7 +106,7 @@ def _read(op: Op) -> str | None:
 
 
 def _found(answer: Value) -> int:
-    """Return the state that an answer about an element needs; no state fits one that is no bool."""
+    """Return the state that an answer about an element needs; a non-boolean answer fits none."""
     return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
 
 
