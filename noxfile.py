@@ -46,7 +46,7 @@ PURE = (
     "tests/system_under_test/gossip_raft/simulation",
 )
 DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redis-server")
-"""Debian's packages of the databases that ``hearsay systems`` lists, and what sets their clocks."""
+"""Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
 TYPED = ("hearsay", "benchmarks")
 
 
@@ -93,7 +93,7 @@ def databases(session: nox.Session) -> None:
 
 
 def _install(session: nox.Session, *packages: str) -> None:
-    """Install packages of Debian."""
+    """Install Debian packages."""
     sudo = () if os.geteuid() == 0 else ("sudo",)
     session.run(*sudo, "apt-get", "update", "-q", external=True)
     session.run(*sudo, "apt-get", "install", "-q", "-y", *packages, external=True)
@@ -111,7 +111,7 @@ def lint(session: nox.Session) -> None:
 
 @nox.session
 def protos(session: nox.Session) -> None:
-    """Generate the code for the wire; ``--check`` only checks whether it is up to date."""
+    """Generate the protobuf code; ``--check`` only checks whether it is up to date."""
     session.run(PYTHON, "-m", "hearsay.protos.generate", *session.posargs)
 
 
@@ -149,7 +149,7 @@ def simulate(session: nox.Session) -> None:
 
 @nox.session
 def zoo(session: nox.Session) -> None:
-    """Hunt every known bug; fail if one is missed that is known to be found."""
+    """Hunt every known bug; fail if a bug that is usually found is missed."""
     session.run(HEARSAY, "zoo", *session.posargs)
 
 

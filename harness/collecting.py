@@ -11,8 +11,8 @@ from contextlib import contextmanager
 def uncollected() -> Iterator[None]:
     """Suspend cyclic garbage collection inside this context.
 
-    Histories hold no cycles, yet searching millions of operations for them takes a third of the
-    time of reading a file.  Objects that are still alive afterwards are never searched again.
+    Histories hold no cycles, yet scanning millions of operations for cycles takes a third of the
+    time needed to read a file.  Objects that are still alive afterwards are never searched again.
     """
     enabled = gc.isenabled()
     gc.disable()

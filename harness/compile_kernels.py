@@ -30,10 +30,10 @@ INITIAL: Final = {"semaphore": 2}
 """The initial value of the corpus's objects, by model; all others begin empty."""
 
 SKEWED: Final = 20_000
-"""How many transactions the history gets; smaller histories do not use the compiled kernels."""
+"""The number of transactions in ``_write_skews``; smaller histories do not use the kernels."""
 
 BLIND: Final = 100
-"""The number of transactions that write without reading; they are enough for one client."""
+"""The number of transactions in ``_fractured_read`` that write without reading."""
 
 
 def compile_kernels() -> int:
@@ -101,7 +101,7 @@ def _write_skews(*, lists: bool) -> History:
 def _fractured_read() -> History:
     """Return blind writes by one client, and one read that saw halves of two transactions.
 
-    They are few, but once kernels are compiled, small histories use them, too.
+    The history is small, but once kernels are compiled, small histories use them, too.
     """
     written = [(Txn("", (Write("x", n), Write("y", n))), Ok()) for n in range(BLIND)]
     read = Txn("", (Read("x"), Read("y"))), Ok((BLIND // 2, BLIND // 2 + 1))

@@ -21,12 +21,12 @@ class BadInput(HarnessError):
 
 
 class TooNew(BadInput):
-    """A file was written by a newer version of Hearsay, which may mean something else by it."""
+    """A file was written by a newer version of Hearsay, so its format may have changed."""
 
     def __init__(self, file: Path, schema_version: int) -> None:
         super().__init__(
             f"{file}: a newer version of hearsay wrote this file (schema_version {schema_version});"
-            " update this one to read it"
+            " update hearsay to read it"
         )
 
 

@@ -1,4 +1,4 @@
-"""Make one run, judge it and store its verdict: for campaigns and tests, which make many."""
+"""Make one run, judge it and store its verdict; used by campaigns and tests."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Choose the directory in which numba caches compiled kernels, by the state of their sources.
 
-Numba compiles a kernel anew when the file that defines it changes, but does not notice a change
+Numba recompiles a kernel when the file that defines it changes, but does not notice a change
 in another file whose functions or constants the kernel uses.  So each state of the sources gets a
 cache directory of its own, and the directories of other states are removed.
 """
@@ -43,8 +43,8 @@ def use_kernel_cache(root: Path = _ROOT) -> None:
 def _digest(root: Path) -> str:
     """Return a digest of all sources of kernels.
 
-    They are those that define kernels or have "kernel" in their names, and those that these import
-    constants from.
+    A file counts if it defines kernels or has "kernel" in its path.  So does any file from which
+    such a file imports constants.
     """
     found = (path for package in _PACKAGES for path in (root / package).rglob("*.py"))
     sources = {path.relative_to(root).as_posix(): path.read_bytes() for path in found}

@@ -1,7 +1,7 @@
 """Check what users type: numbers against a table of limits, names against the known ones.
 
-The command line, campaign files and stored runs are all checked against the table, which has the
-names of options.  A number whose option is not listed must be finite and have at most 64 bits.
+The command line, campaign files and stored runs are all checked against the table, which is keyed
+by option name.  A number whose option is not listed must be finite and have at most 64 bits.
 """
 
 from __future__ import annotations
@@ -91,13 +91,13 @@ def check_number(name: str, value: float) -> None:
 
 
 def not_one_of(name: str, known: Iterable[str]) -> str:
-    """Return what is wrong with a ``name`` that is unknown, and which was perhaps meant."""
+    """Return the error message for an unknown ``name``: the known names, and a close match."""
     names = tuple(known)
     return f"{name!r} is not one of {', '.join(names)}{_perhaps(name, names)}"
 
 
 def not_a_bug(name: str, known: Iterable[str]) -> str:
-    """Return what is wrong with the ``name`` of an unknown bug; there are too many to list."""
+    """Return the error message for an unknown bug, without listing the many known ones."""
     there = "the bugs that 'hearsay run --bug list' names"
     return f"{name!r} is not one of {there}{_perhaps(name, known)}"
 

@@ -146,7 +146,7 @@ class CheckedHistory:
 
         Args:
             history: A file, or the operations themselves.
-            model: The kind of object as which the history must be linearizable; a register with
+            model: The model against which the history must be linearizable; a register with
                 compare-and-set unless given.
             workload: A workload whose checkers judge instead.
             consistency_model: The isolation that transactions must have, such as "serializable".
@@ -154,7 +154,7 @@ class CheckedHistory:
         Raises:
             NotValid: The history is invalid, or the check is inconclusive.
             BadInput: There is no such model or workload, or the calls do not fit it.
-            HistoryError: The file cannot be read, or is no history.
+            HistoryError: The file cannot be read, or is not a history.
         """
         __tracebackhide__ = True
         asked = Asked(

@@ -35,8 +35,8 @@ def spread(
 class Crew(Generic[Item, Result]):
     """A group of ``jobs`` processes that apply the same function to items.
 
-    A single job is done in this process.  Leaving the context kills the processes, and so does the
-    end of this process, whatever its cause.
+    If ``jobs`` is 1, the work is done in this process.  Leaving the context kills the processes,
+    and so does the end of this process, whatever its cause.
     """
 
     def __init__(
@@ -52,7 +52,8 @@ class Crew(Generic[Item, Result]):
 
         Args:
             lost: Makes the result of an item whose process died, from the item and the reason;
-                a new process then takes over.  Even a single job then gets a process of its own.
+                a new process then takes over.  With ``lost``, a process is forked even if ``jobs``
+                is 1.
             seconds_max: A process that takes longer for one item is killed.
             meanwhile: Called about every quarter of a second while items are worked on.
         """

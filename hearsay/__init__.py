@@ -9,7 +9,7 @@
 * ``History`` and ``Op`` are operations that happened, which tests can build and check.
 
 Each name is imported when it is first used, so that a pytest session that does not need Hearsay
-loses no time by its plugin.
+is not slowed down by its plugin.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ _ELSEWHERE: Final = {
     "History": "histories.history",
     "Op": "histories.op",
 }
-"""The modules of names that are neither calls nor outcomes; those are in ``histories.call``."""
+"""The module of each public name, except calls and outcomes, which are in ``histories.call``."""
 
 
 def __getattr__(name: str) -> Any:

@@ -1,4 +1,4 @@
-"""Conduct a campaign: hand out what is still to be done, and record the results.
+"""Conduct a campaign: hand out the remaining work, and record the results.
 
 A campaign is a bag of independent items.  The first record of an item counts; an item without a
 record is done when the campaign is resumed.
@@ -48,7 +48,7 @@ class Workers(Protocol):
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
         """Perform the items, and yield each with its record as it is done.
 
-        Items are taken as late as possible, because records may decide which are left.
+        Items are taken as late as possible, because earlier results may change which items remain.
         """
 
 
@@ -101,7 +101,7 @@ class Conductor:
         workers: Workers,
         watcher: Watcher,
     ) -> None:
-        """Read what was recorded so far; raise ``BadInput`` if that is malformed."""
+        """Read the existing records; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
         self.tasks = tasks_of(record.spec, record.first_fresh)
         self.findings = directory.read_findings()
@@ -112,7 +112,7 @@ class Conductor:
         self._before = self.findings.seconds / workers.count
         self._skipped = False
         self._slowest = {True: 0.0, False: 0.0}
-        """The longest time that a live run took so far, and a simulated one, in seconds."""
+        """Seconds that the slowest run took so far: ``True`` for live, ``False`` for simulated."""
         for ran in self.findings.ran.values():
             self._time(ran)
 

@@ -100,7 +100,8 @@ def grouped(findings: Findings) -> list[Group]:
 def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
     """Return the failures to shrink next, at most one for each finding.
 
-    The result of one decides whether others with the same finding still need to be shrunk.
+    The result of shrinking one failure decides whether others with the same finding still need to
+    be shrunk.
     """
     proven = [group for group in groups if group.proven]
     room = groups_max - sum(group.shrunk is not None for group in proven)
@@ -117,7 +118,7 @@ def to_run_again(
     """Return live failures to repeat, one for each group, with the numbers of the missing
     attempts.
 
-    Simulated runs are not repeated: they are the same every time, and shrinking notices if not.
+    Simulated runs are not repeated: they are deterministic, which shrinking verifies.
     """
     chosen: list[tuple[Ran, int]] = []
     for group in groups:
@@ -133,7 +134,7 @@ def to_run_again(
 
 
 def finding_of(failure: Ran) -> str:
-    """Return the name of a failure that has not been shrunk yet."""
+    """Return the label by which a failure is grouped before it is shrunk."""
     if failure.found:
         return failure.found[0]
     # "Inconclusive: time limit: 60 s": the numbers at the end differ from run to run.

@@ -34,7 +34,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
     Attributes:
         verdict: "valid", "invalid", "inconclusive", or "environment" if it could not be run.
         sentence: The verdict as a sentence.
-        found: "checker: kind" for each kind of anomaly; what became visible first comes first.
+        found: "checker: kind" for each kind of anomaly, in the order in which they appeared.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's name below the store, or empty if the run was not kept.
         seconds: How long the task took, including the checks.
@@ -124,7 +124,7 @@ CODES: Final = {
 class CampaignRecord(Struct, frozen=True, kw_only=True):
     """The contents of ``campaign.json``.
 
-    ``spec`` and ``first_fresh`` determine all tasks.  ``text`` is that of the campaign file.
+    ``spec`` and ``first_fresh`` determine all tasks.  ``text`` is the campaign file's content.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -241,7 +241,7 @@ class CampaignDirectory:
         return self.path / "junit.xml"
 
     def read_findings(self) -> Findings:
-        """Read all records.  Cut an incomplete last line, which a crash has left, off the file.
+        """Read all records.  If a crash left the last line incomplete, remove it from the file.
 
         Raises:
             BadInput: Another line is malformed.

@@ -16,8 +16,8 @@
     time = 30
     seeds = "1..4"
 
-A matrix sets the options of ``hearsay run``, under the same names.  Simulated runs draw from their
-seed what the matrix does not set.
+A matrix sets the options of ``hearsay run``, under the same names.  If it leaves an option unset, a
+simulated run draws the value from its seed.
 """
 
 from __future__ import annotations
@@ -50,15 +50,14 @@ _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Seeds that are new in each campaign, but stay the same when a campaign is resumed.
 
-    ``fresh`` is their number.
+    ``fresh`` is the number of seeds.
     """
 
     fresh: int
 
 
 def _one_or_several(kind: Any) -> Any:
-    """Return the type of one value or a tuple of them; for an option that is a list, of one
-    value."""
+    """Return a type that accepts a ``kind`` or a tuple of them; leave list types unchanged."""
     return kind if get_origin(kind) is list else kind | tuple[kind, ...]
 
 
@@ -77,7 +76,7 @@ _Options: Any = defstruct(
 
 
 class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  # type: ignore[call-arg, misc]
-    """Stands for one run for every combination of its lists and every seed."""
+    """A set of runs: one for each combination of the listed option values and each seed."""
 
     world: Literal["live", "simulated"]
     seeds: str | Fresh
@@ -217,13 +216,13 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
             return
         total += len(_seeds(matrix.seeds, 0)) * math.prod(len(one) for _, _, one in _lists(matrix))
         if total > TASKS_MAX:
-            yield (*place, "seeds"), f"{total:,} runs up to here are more than {TASKS_MAX:,}"
+            yield (*place, "seeds"), f"brings the total to {total:,} runs, more than {TASKS_MAX:,}"
 
 
 def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
     if isinstance(seeds, Fresh):
         if seeds.fresh < 1:
-            yield f"{seeds.fresh} fresh seeds are not at least 1"
+            yield f"needs at least 1 fresh seed, not {seeds.fresh}"
         elif seeds.fresh > TASKS_MAX:
             yield f"{seeds.fresh} fresh seeds are more than {TASKS_MAX:,}"
         return

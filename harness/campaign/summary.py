@@ -78,7 +78,7 @@ class CanarySummary(Struct, frozen=True, kw_only=True):
 
 
 class Cell(Struct, frozen=True, kw_only=True):
-    """The number of runs for each verdict, of all runs with the same options.
+    """The verdict counts of all runs that have the same options.
 
     "drawn" stands for an option that the seed decides.
     """
@@ -252,7 +252,7 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
 
 
 def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
-    """Return the worlds in which no run was made, though the table has some."""
+    """Return the worlds ("live", "simulated") in which runs were planned but none was made."""
     made: dict[str, int] = {}
     for cell in table:
         runs = sum(cell.counts[verdict] for verdict in VERDICTS)

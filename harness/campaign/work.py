@@ -42,7 +42,7 @@ CLOSEST_WORLDS: Final = 10
 
 
 class Place(Struct, frozen=True, kw_only=True):
-    """Where results are stored, and what items may spend.
+    """Where results are stored, and the budget for items.
 
     Attributes:
         store: The run store, a directory that all workers see under this path.
@@ -122,7 +122,7 @@ def perform(place: Place, item: Item) -> Record:
 
 
 def failed(item: Item, problem: str, seconds: float) -> Record:
-    """Return the record of an item that the environment kept from being performed."""
+    """Return the record of an item that could not be performed because the environment failed."""
     match item:
         case Run(task=task):
             return Ran(
@@ -154,7 +154,7 @@ def failed(item: Item, problem: str, seconds: float) -> Record:
 
 
 def _broken(item: Item, error: Exception, seconds: float) -> Record:
-    """Return the record of an item that an error in Hearsay broke: it is inconclusive."""
+    """Return an inconclusive record for an item that hit a bug in Hearsay."""
     frame = traceback.extract_tb(error.__traceback__)[-1]
     problem = f"{type(error).__name__}: {error} ({Path(frame.filename).name}:{frame.lineno})"
     record = failed(item, problem, seconds)

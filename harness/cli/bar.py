@@ -10,7 +10,7 @@ from hearsay.harness.cli.terminal import Terminal
 
 
 class Bar:
-    """A bar for the part of a file that is read, then one without an end while it is judged."""
+    """A bar that shows how much of a file was read, and then pulses while the file is judged."""
 
     def __init__(self, path: Path) -> None:
         self.progress = Progress(
@@ -27,6 +27,6 @@ class Bar:
         self.progress.advance(self._task, size)
 
     def judging(self, operations: int) -> None:
-        """Replace the bar by one without an end, since nobody knows how long judging takes."""
+        """Show a pulsing bar instead, since the time needed for judging is unknown."""
         self.progress.update(self._task, visible=False)
         self.progress.add_task(f"judging {operations:,} operations", total=None)

@@ -46,7 +46,7 @@ def complete_bug(incomplete: str) -> Completions:
 
 
 def complete_system(incomplete: str) -> Completions:
-    """Return the databases that Hearsay knows, and the Python files here."""
+    """Return the databases that Hearsay knows, and the Python files in the current directory."""
     from hearsay.harness.systems.own.file import bundled
 
     names = [*bundled(), *sorted(path.name for path in Path().glob("*.py"))]

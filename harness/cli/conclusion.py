@@ -19,7 +19,7 @@ from hearsay.histories.quantities import counted
 def conclude(store: RunStore, run: RunDirectory, analysis: Analysis, console: Console) -> ExitCode:
     """Store the verdict, write the report, print a summary, and return the exit code.
 
-    The summary of an invalid run fits on one screen; ``hearsay show`` and ``explain`` tell more.
+    The summary of an invalid run fits on one screen; ``hearsay show`` and ``explain`` say more.
     """
     stored = store_verdict(store, run, analysis)
     analysis = stored.analysis

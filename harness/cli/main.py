@@ -27,7 +27,7 @@ COMPLETING: Final = "_HEARSAY_COMPLETE"
 """This variable is set if the shell wants to complete a command."""
 
 ENDING_MAX_S: Final = 3.0
-"""Seconds by which threads and exit handlers that a user's code left behind may delay the exit."""
+"""Seconds to wait at exit for threads and exit handlers that a user's code left behind."""
 
 app = typer.Typer(
     name="hearsay",

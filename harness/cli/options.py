@@ -39,7 +39,7 @@ ConditionOption = Annotated[
 ]
 JobsOption = Annotated[int, typer.Option(help="Number of processes; 0: one for each core.")]
 CheckJobsOption = Annotated[
-    int, typer.Option(help="Number of keys to search in parallel, if that takes long.")
+    int, typer.Option(help="Number of keys to search in parallel when the search is slow.")
 ]
 StalenessOption = Annotated[
     float | None,
@@ -165,7 +165,7 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
 
     Args:
         live: Whether the command makes live runs.  Only then do options have defaults: a simulated
-            run draws from its seed what is not given.  Simulated runs also lack the options that
+            run draws missing options from its seed.  Simulated runs also lack the options that
             only live runs have.
     """
 
@@ -189,7 +189,7 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
 
 def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
     default, described = option.default if live else None, option.help
-    if isinstance(default, tuple):  # What nobody typed must not look as if somebody had.
+    if isinstance(default, tuple):  # The default must be distinguishable from a typed value.
         default, described = None, f"{described}  [{option.typed(default)}]"
     kind = bool if option.type is bool else option.typed_as | None
     shown = typer.Option(

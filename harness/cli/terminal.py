@@ -17,7 +17,7 @@ from rich.segment import Segment
 from hearsay.harness.report.wording import visible
 
 WIDTH_OF_FILES: Final = 1_000
-"""The number of characters in a line of a file or pipe: enough that no table is folded."""
+"""The line width for output to a file or pipe: wide enough that no table is wrapped."""
 
 
 class Terminal(Console):

@@ -27,7 +27,7 @@ from hearsay.histories.quantities import counted
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 FAULTS_MAX: Final = 10
-"""``fault_lines`` shows at most this many."""
+"""``fault_lines`` shows at most this many faults."""
 
 _OF_A_KIND_MAX: Final = 3
 _REASONS_MAX: Final = 3
@@ -64,8 +64,8 @@ def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterato
 def failure_lines(verdicts: Mapping[str, Verdict], history: History, others: str) -> Iterator[str]:
     """Yield which rule was broken, when and where, and what proves it, at most 17 lines.
 
-    This is about the first violation; ``others`` is the command that shows the other ones.  Without
-    a violation, yield why the verdict is inconclusive.
+    The lines describe the first violation; ``others`` is the command that shows the other ones.
+    Without a violation, yield why the verdict is inconclusive.
     """
     whole = combine(verdicts.values())
     if not isinstance(whole, Invalid):
@@ -100,8 +100,8 @@ def explanation_lines(
 ) -> Iterator[str]:
     """Yield all violations in order of time, with a few of each kind, and what is inconclusive.
 
-    If there is neither, yield what each checker has judged.  The sentence of the whole verdict,
-    which stands above, already tells that of a single checker.
+    If there is neither, yield what each checker has judged.  A lone checker's verdict is not
+    repeated, because the overall verdict printed above says the same.
     """
     yield from _invalid_lines(verdicts, history, of_a_kind_max)
     is_valid = isinstance(combine(verdicts.values()), Valid)
@@ -153,7 +153,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield f"  Diagnosis: {anomaly.diagnosis}."
     if anomaly.details:
         yield "  These transactions alone prove it:" if names_operations else "  Details:"
-    # A proof of which the end is missing proves nothing.
+    # A truncated proof proves nothing.
     details_max = _PROOF_MAX if names_operations else _DETAILS_MAX
     for line in anomaly.details[:details_max]:
         yield _shortened(f"    {line}")
@@ -169,7 +169,7 @@ def _names_operations(details: Sequence[str]) -> bool:
 def _evidence_lines(
     evidence: Sequence[int], history: History, shown_max: int = _EVIDENCE_MAX
 ) -> Iterator[str]:
-    """Yield the operations that prove an anomaly; of many only the first few and the last."""
+    """Yield the operations that prove an anomaly; if there are many, omit the middle ones."""
     left_out = max(0, len(evidence) - shown_max)
     first, last = evidence[:_EVIDENCE_FIRST], evidence[_EVIDENCE_FIRST + left_out :]
     clock = clock_for(history.op(index) for index in (*first, *last))
@@ -182,7 +182,7 @@ def _evidence_lines(
 
 
 def _in_lines(text: str, lines_max: int) -> str:
-    """Cut the end off a text that would take more lines on a screen."""
+    """Cut the end off a text that would take more than ``lines_max`` lines on a screen."""
     return shortened(text, lines_max * _SCREEN_WIDTH_MAX - len("… (99,999 characters)"))
 
 

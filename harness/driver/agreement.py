@@ -13,7 +13,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 def disconnection(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
-    """Return which node is silent or does not hear another one; ``None`` if all hear all."""
+    """Say which node is silent or cannot hear a peer; return ``None`` if all are connected."""
     for node in nodes:
         status = statuses.get(node)
         if status is None:

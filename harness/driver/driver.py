@@ -93,7 +93,7 @@ PATIENCE: Final = Nanos(20_000_000_000)
 """The default limit for recovering, for the final reads and for settling."""
 
 ANSWER_MARGIN: Final = Nanos(5_000_000_000)
-"""Extra time after the end of ``AwaitSettled`` for a last look and for the answer."""
+"""Extra time after the deadline of ``AwaitSettled``, for one last check and its result."""
 
 LATE_MAX: Final = Nanos(2_000_000_000)
 """A fault without a duration is skipped if it would begin this much too late."""
@@ -111,7 +111,7 @@ class DriverOptions:
         nodes_count: The clients of worker w first contact node w modulo this number.
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
-            gives the better reason.
+            gives a more specific reason.
         recovery_max: Limit from the beginning of healing to the first success.
         final_max: Limit for the final reads.
         settle_max: Limit for waiting until all nodes agree.
@@ -273,7 +273,7 @@ class Driver:
     def undone(
         self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
     ) -> tuple[Effect, ...]:
-        """Note that a fault no longer holds; ``effect`` is that of ``FaultEnded``."""
+        """Note that a fault no longer holds; ``effect`` is recorded in ``FaultEnded``."""
         self._fault_told(now)
         self._fault_ended(fault, evidence, effect)
         return self._taken()
@@ -321,13 +321,13 @@ class Driver:
     def node_died(
         self, node: str, status: str, last_lines: tuple[str, ...], now: Nanos
     ) -> tuple[Effect, ...]:
-        """Note that a node's process ended although nobody ended it."""
+        """Note that a node's process ended unexpectedly."""
         self._advance(now)
         self._journal(NodeDied(time=now, node=node, status=status, last_lines=last_lines))
         return self._taken()
 
     def log_alarmed(self, node: str, line: str, pattern: str, now: Nanos) -> tuple[Effect, ...]:
-        """Note that a node has logged a line that must not be there."""
+        """Note that a node has logged a line that matches an alarm pattern."""
         self._advance(now)
         self._journal(LogAlarm(time=now, node=node, line=line, pattern=pattern))
         return self._taken()
@@ -410,7 +410,7 @@ class Driver:
         if phase is Phase.FINAL:
             self._last_reads_from = self._now
         elif phase is Phase.SETTLING and not self._exhausted:
-            self._last_reads_from = None  # They took too long.
+            self._last_reads_from = None  # The final reads timed out.
         self._phase = phase
         self._phase_over = over
         self._ask_at = FOREVER

@@ -22,7 +22,7 @@ class Flight:
 class Flights(dict[ProcessId, Flight]):
     """The calls in flight by process, each of which has at most one.
 
-    All calls get the same time, so they are overdue in the order in which they were made.
+    All calls have the same time-out, so they expire in the order in which they were made.
     """
 
     def __init__(self) -> None:

@@ -109,5 +109,5 @@ class NemesisSteps:
 
 
 def _told(error: BaseException) -> str:
-    """Return the text of an error; one that was raised for lateness has none."""
+    """Return the text of an error, or a stand-in for a time-out, which has no text."""
     return str(error) or "it took too long"

@@ -35,13 +35,13 @@ from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
 GRACE_MS: Final = 1000
-"""Milliseconds that the driver waits longer than our own clients, whose time-outs say more."""
+"""How much longer the driver waits than our own clients, whose time-outs give better reasons."""
 
 ALL_AT_ONCE: Final = 3
 """How many faults may hold at once with ``--faults all``, unless an option says otherwise."""
 
 FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
-"""The default faults, except for partitions: a single node has no links."""
+"""The default faults for a single node, which has no links to partition."""
 
 
 def plan_faults(
@@ -117,7 +117,7 @@ def node_names(config: RunOptions) -> tuple[names.NodeId, ...]:
 
 
 def scheduled(config: RunOptions) -> RunOptions:
-    """Return ``config`` with the kinds of faults in its schedule file, if any, and time for them.
+    """Return ``config`` with the fault kinds of its schedule file, if any, and enough time.
 
     Raises:
         BadInput: The file is wrong.
@@ -169,7 +169,7 @@ def _no_final_reads(calls: Iterable[Call]) -> Generator:
 
 
 def session_timeouts(config: RunOptions) -> SessionTimeouts:
-    """Return how long clients wait: half of it for one node, so that another can be asked."""
+    """Return the clients' time-outs; one attempt gets half, leaving time to ask another node."""
     return SessionTimeouts(
         attempt=names.Nanos(config.operation_timeout_ms * MS // 2),
         operation=names.Nanos(config.operation_timeout_ms * MS),

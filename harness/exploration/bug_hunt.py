@@ -30,7 +30,7 @@ SEEDS_PER_HUNT: Final = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HuntBudget:
-    """Limits of one hunt: the number of runs, and CPU seconds after which no other begins."""
+    """Limits of one hunt: the number of runs, and CPU seconds after which no new run begins."""
 
     runs_max: int = 300
     seconds_max: float = 60.0
@@ -118,7 +118,7 @@ def hunt(
     """Hunt ``bug`` once.
 
     Args:
-        number: Chooses the seeds; each hunt for the same bug has another number.
+        number: Chooses the seeds; each hunt for the same bug has a different number.
         spent: Returns the CPU seconds that this process has used so far.
         judging: Returns the budget of the checkers for one run.
         explorer: Chooses the runs.
@@ -163,8 +163,8 @@ def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
     """Return the run of ``seed`` on nodes with the bug ``mutant``; ``None`` stands for correct
     nodes.
 
-    If ``guided``, what the bug needs is likely to happen.  Correct nodes get the needs of all bugs
-    in turn.
+    If ``guided``, the conditions that trigger the bug are made likely.  Correct nodes get the
+    conditions of each bug in turn.
     """
     suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
     bug = None if mutant is None else mutant.name
@@ -175,7 +175,7 @@ def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
 
 
 def anomalies(verdicts: dict[str, Verdict]) -> tuple[str, ...]:
-    """Return "checker: kind" for each kind of anomaly; what became visible first comes first."""
+    """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
     found = [
         (by_time(anomaly), f"{name}: {anomaly.kind}")
         for name, verdict in verdicts.items()

@@ -188,7 +188,7 @@ def is_linearizable(history: list[Operation]) -> bool:
 
 
 def _executed(image: bytes, operation: Operation) -> bytes | None:
-    """Return the state after ``operation``, or ``None`` if its answer would have been another."""
+    """Return the state after ``operation``, or ``None`` if it would get a different answer."""
     machine = StateMachine(Rules())
     machine.restore(image)
     answer: tuple[object, ...]

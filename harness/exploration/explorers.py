@@ -1,8 +1,8 @@
 """Choose which simulated run to try next.
 
-It is a random one, a variant of one that reached something new, or a random one in which messages
-have random priorities.  An explorer depends only on the seeds, and on what runs have taught it in
-the order of their seeds.  So the number and the speed of the processes change nothing.
+The next run is drawn at random, or is a variant of a run that reached new states, or gives its
+messages random priorities.  An explorer depends only on the seeds, and on what runs have taught it
+in the order of their seeds.  So the number and the speed of the processes change nothing.
 """
 
 from __future__ import annotations
@@ -143,13 +143,13 @@ class CoverageSearch(Explorer):
 
     This is greybox fuzzing (AFL) with plans as inputs and abstract states in place of branches.
     The rarer the states that a plan was first to visit, the likelier it is chosen.  The number of
-    nodes is always that of the seed: large clusters have so many more states that otherwise
+    nodes is always drawn from the seed: large clusters have so many more states that otherwise
     nothing else would be tried.
     """
 
     generation: ClassVar[int | None] = 16
     FRESH: Final = 0.3
-    """Share of the seeds that get the plan that they draw."""
+    """Share of the seeds that get a newly drawn plan instead of a mutated one."""
     CORPUS_MAX: Final = 64
     """At most this many plans are kept for each number of nodes."""
     FOUND_MAX: Final = 64
@@ -216,8 +216,8 @@ def _descendant(plan: Plan, seed: int) -> Plan:
 def _mutated(rng: random.Random, plan: Plan, other: Plan, fresh: Plan) -> Plan:
     """Make one change to a plan.
 
-    Mostly its faults change, with ``other`` as a source of new ones.  Else one random stream, one
-    part of the world or one option of the clients becomes that of ``fresh``.
+    Usually the faults change, with ``other`` as a source of new ones.  Otherwise one random stream,
+    one part of the world or one client option is taken from ``fresh``.
     """
     match rng.random():
         case chance if chance < 0.65:

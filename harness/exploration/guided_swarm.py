@@ -1,4 +1,4 @@
-"""Adapt a drawn run to a suspicion, so that what a certain bug needs is likely to happen.
+"""Adapt a drawn run so that it is likely to trigger a suspected bug.
 
 ``swarm`` draws everything from the seed.  Here, whatever matters for the bug is drawn again from
 narrower ranges, since it would hardly ever happen otherwise.  Everything else stays as drawn.
@@ -52,10 +52,13 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
 ENTRIES_BYTES_MAX: Final = 1_000
 """Bytes of entries in one batch, where that is limited; a backlog of seconds exceeds it."""
 QUIET_HZ: Final = 5.0
-"""Calls a second, if there are to be few. Elections and changes then are most of what is written,
-and the next write, which would repair a wrong one, is long in coming."""
+"""Calls per second in a quiet run.
+
+Most log entries then come from elections and membership changes, and it takes a long time until the
+next write repairs a wrong entry.
+"""
 OVERLAPPING: Final = 3
-"""How many faults may hold at once, if several are to."""
+"""How many faults may hold at once when a bug needs overlapping faults."""
 COMPACTING: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
 """The settings that ``compacting`` draws."""
 SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
@@ -99,7 +102,7 @@ class Draft:
 
 
 def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
-    """Change ``draft`` so that ``needs``, those of a suspected bug, are likely to be met.
+    """Change ``draft`` so that the ``needs`` of a suspected bug are likely to be met.
 
     Such runs are short and much happens in them: clusters and time-outs are small, and faults last
     about as long as elections.
@@ -248,9 +251,9 @@ def _flapping(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _peaceful(rng: random.Random, draft: Draft) -> Draft:
-    """Remove all disturbances but the faults, and make these long.
+    """Remove all disturbances but the faults, and make the faults long.
 
-    What has not happened when such a fault ends would never have happened.
+    If the cluster has not made progress by the end of such a fault, it never would have.
     """
     unit = rng.choice((100, 200)) * MS
     return replace(

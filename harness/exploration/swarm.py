@@ -56,8 +56,10 @@ _UNSAFE_FOR_LEASES: Final = frozenset(
     kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
 )
 CALLS_WANTED: Final = 75
-"""Number of calls for which a run has time without faults: 1.5 times what workloads demand
-(``VacuityChecker``)."""
+"""The number of calls that must fit into the fault-free time of a run.
+
+This is 1.5 times the minimum that workloads demand (``VacuityChecker``).
+"""
 
 
 def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> Plan:
@@ -65,7 +67,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
 
     Args:
         given: The options that are set, by field; those that are ``None`` are drawn, too.
-        needs: What a suspected bug needs, which then is likely to happen in the run.
+        needs: The conditions that trigger a suspected bug; the plan makes them likely.
 
     Raises:
         BadInput: One of the given options is wrong.
@@ -152,7 +154,7 @@ def refitted(plan: Plan) -> Plan:
 def _roomy(config: RunOptions, world: WorldOptions) -> WorldOptions:
     """Remove the limits on batches if the workload is the raw log.
 
-    That log is read whole at the end, or nobody could say whether something is missing.
+    The final reads must return the whole log, or missing entries could not be detected.
     """
     if config.workload != RAW_LOG.name:
         return world
@@ -259,7 +261,7 @@ def _fitting(draft: Draft) -> Draft:
 def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldOptions]:
     """Adjust batches and client time-outs so that a healthy cluster can keep up.
 
-    With one entry a pull over slow links a backlog would grow all the time: nearly every call
+    With one entry per pull over slow links, a backlog would grow all the time: nearly every call
     would time out, so the run would prove nothing, and nobody could say how long the nodes need to
     agree.
     """

@@ -103,7 +103,7 @@ def checks_of(
     """Return all checks of a run by their names; a check is made when it is called.
 
     Args:
-        checkers: Those of the run's workload.
+        checkers: The checkers of the run's workload.
         history: The operations and faults of ``events``.
         traces: The events that each node recorded; ``None`` for a user's own system, which records
             none.

@@ -35,11 +35,11 @@ _SINGLE: Final[Mapping[str, str]] = {
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
-"""For each model, the condition that it means for transactions of one step on one object."""
+"""For each model, the equivalent condition for transactions of one step on one object."""
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
-    """Return the checkers of a run's workload, with the condition or model that its options ask.
+    """Return the checkers of a run's workload, with the condition or model set in its options.
 
     Raises:
         BadInput: There is no such workload, condition or model, or they do not fit together.
@@ -48,7 +48,7 @@ def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
     asked = Asked(condition=weaker(config.condition), consistency_models=models)
     if asked.condition == Condition.BOUNDED_STALENESS.value:
         raise BadInput(
-            "--condition: bounded-staleness needs a bound, which a run has not: judge its journal"
+            "--condition: bounded-staleness needs a bound, which runs lack: check the run's journal"
             " with 'hearsay check FILE --condition bounded-staleness --staleness-max SECONDS'"
         )
     checkers = workload_of(config).checkers()
@@ -59,7 +59,7 @@ def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
 
 
 def with_promise(config: RunOptions, promise: str) -> RunOptions:
-    """Return the options of a run that judge it by what its system promises.
+    """Return ``config`` with the condition or consistency model that the system promises.
 
     Options that the user has set overrule the promise.
 
@@ -101,5 +101,5 @@ def _says_nothing(config: RunOptions, promise: str, about: str, fitting: str) ->
     option = "--consistency-model" if about == "transactions" else "--condition"
     return BadInput(
         f"--workload {config.workload}: the system promises {promise}, which says nothing about"
-        f" {about}; try --workload {fitting}, or choose with {option} what to ask"
+        f" {about}; try --workload {fitting}, or use {option} to choose what to check"
     )

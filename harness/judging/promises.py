@@ -1,6 +1,6 @@
 """Derive what a simulated cluster promises about time and memory from its configuration.
 
-Checkers are given these promises, since traces do not tell them.  Pure.
+Checkers are given these promises, since traces do not record them.  Pure.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 from hearsay.system_under_test.names import NodeId
 
 ROUNDS_MIN: Final = 8
-"""How many elections in a row may fail in any case."""
+"""At least this many elections in a row are always allowed to fail."""
 SELDOM: Final = 1e-5
 """The accepted probability that a correct cluster splits its votes for longer than is promised."""
 BACKLOG: Final = 1_000

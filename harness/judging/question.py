@@ -38,7 +38,7 @@ CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition)
 CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
 """The conditions that objects other than registers may have."""
 UNKNOWN: Final = "unknown"
-"""The value of ``--initial`` for objects that began with whatever was first read of them."""
+"""The value of ``--initial`` that takes the first read of each object as its initial value."""
 
 Contents: TypeAlias = Mapping[str, Value] | Value
 """The initial contents of objects: one value for each key, or the same for all."""
@@ -55,7 +55,7 @@ class Asked:
         initial: The initial contents of objects, as JSON, or "unknown".
         condition: "linearizable", or a weaker condition; ``None`` if the user named none.
         staleness_max_seconds: How stale a read may be, for bounded staleness.
-        jobs: How many keys are searched at a time, of those that need a search.
+        jobs: How many keys are searched in parallel.
         consistency_models: The isolation that transactions must have, such as "serializable".
         sequential_keys, linearizable_keys: What may be assumed of each register by itself.
     """
@@ -73,7 +73,7 @@ class Asked:
 
     @property
     def of_transactions(self) -> tuple[str, ...]:
-        """Return the options given that only transactions have."""
+        """Return the names of the given options that apply only to transactions."""
         given = {
             "--consistency-model": self.consistency_models,
             "--sequential-keys": self.sequential_keys,
@@ -93,11 +93,11 @@ class Question:
         name: The option that chooses this: "--model register".
         form: How other tools write such histories.
         checkers: The checkers that judge it.
-        is_default: Whether the user named neither a model nor a workload, nor does the file.
+        is_default: Whether neither the user nor the file named a model or a workload.
         is_run: Whether the history is the journal of a run with this workload.  It is then judged
             by the options of the run.
         initial: The initial contents of objects; ``None`` if they began empty.
-        is_initial_seen: Whether they began, instead, with whatever was first read of them.
+        is_initial_seen: Whether the first read of each object gives its initial contents instead.
     """
 
     name: str
@@ -125,7 +125,7 @@ class Question:
 
 
 def question_of(asked: Asked, opened: Opened | None = None) -> Question:
-    """Return how to judge a history of which the user asks ``asked``.
+    """Return how to judge a history, given the user's options.
 
     Args:
         asked: The options that the user typed.
@@ -166,7 +166,7 @@ def _begun_with(asked: Asked, question: Question) -> Question:
 
 
 SEMAPHORE: Final = "semaphore"
-"""The only model whose initial value is no content but a number of permits."""
+"""The only model whose initial value is a number of permits rather than stored contents."""
 
 
 _CONTENTS: Final[msgspec.json.Decoder[dict[str, Value] | Value]] = msgspec.json.Decoder(
@@ -184,7 +184,7 @@ def _initial(text: str) -> Contents:
 
 
 def renamed_by(texts: Iterable[str]) -> dict[str, str]:
-    """Return what ``--rename broadcast=add`` means: the new names of functions by their old ones.
+    """Parse options like ``--rename broadcast=add`` into a map from old to new function names.
 
     Raises:
         BadInput: A text does not have that form, or a function is renamed twice.
@@ -249,7 +249,7 @@ def _each(jobs: int) -> Each:
 
 
 def _by_workload(name: str, asked: Asked, opened: Opened | None) -> Question:
-    # It takes a while to import, and models do without.
+    # The catalogue is slow to import, and checks by model do not need it.
     from hearsay.workloads import catalogue  # noqa: PLC0415
 
     peer = meant_by(name, theirs=opened is None)
@@ -288,7 +288,7 @@ def _by_workload(name: str, asked: Asked, opened: Opened | None) -> Question:
 
 
 def _as_in_run(asked: Asked, opened: Opened) -> Asked:
-    """Return what the user asks; what was asked of the run takes the place of what is not given."""
+    """Return ``asked``, taking a missing condition or consistency model from the run's options."""
     condition = asked.condition
     if condition is None and isinstance(opened.condition, str):
         condition = weaker(opened.condition)
@@ -299,7 +299,7 @@ def _as_in_run(asked: Asked, opened: Opened) -> Asked:
 
 
 def weaker(condition: str | None) -> str | None:
-    """Return the condition that a run asks for, unless every workload asks for as much anyway."""
+    """Return ``condition``, or ``None`` if it is linearizability, which is the default anyway."""
     return None if condition == LINEARIZABLE else condition
 
 

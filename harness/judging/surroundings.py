@@ -1,4 +1,4 @@
-"""Tell what surrounded a node at some moment: its role, its log, its source, and the faults."""
+"""Describe a node's situation at a given moment: its role, its log, its source, and the faults."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from hearsay.nemesis.partition import cuts_in
 
 
 class Surroundings:
-    """The faults and the nodes' traces of a run, asked about single moments.
+    """The faults and the nodes' traces of a run, which can be queried for any moment.
 
     Args:
-        faults: Those of the run that took effect.
+        faults: The faults of the run that took effect.
         traces: The events of every node; their times are on the clock of the faults.
     """
 
@@ -51,7 +51,7 @@ class Surroundings:
         return " and ".join(told)
 
     def explain(self, anomaly: Anomaly) -> str:
-        """Explain what a node did wrong by what surrounded it then; "" if nothing tells."""
+        """Explain an anomaly by the situation of its nodes at the time; "" if nothing is known."""
         if anomaly.at is None or not anomaly.nodes:
             return ""
         at = anomaly.at
@@ -61,7 +61,7 @@ class Surroundings:
         return "; ".join(filter(None, told))
 
     def _last_led(self, at: int) -> str:
-        """Say since when there has been no leader; "" if there is one, or was none."""
+        """Say since when there has been no leader; "" if there is one now, or never was one."""
         last = max(self._life.leaderships, key=lambda led: led.term, default=None)
         if last is None or last.node in self.shifted:
             return ""
@@ -110,7 +110,7 @@ class Surroundings:
                 pass
 
     def _careless_votes(self, leader: str, at: int) -> Iterator[str]:
-        """Say which nodes made ``leader`` what it became then, although their logs were newer."""
+        """Say which nodes voted for ``leader`` although their own logs were newer."""
         term = value_at(self._life.terms.get(leader, ()), at, 0)
         end, last_term = value_at(self._life.logs.get(leader, ()), at - 1, (0, 0))
         careless = []

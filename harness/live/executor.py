@@ -124,7 +124,7 @@ class LiveRun:
         self._tell(self._driver.interrupt(reason, self._clock.now()))
 
     def log_alarmed(self, node: str, line: str, pattern: str) -> None:
-        """Write down that a node has logged a line that must not be there."""
+        """Record that a node has logged a line that matches an alarm pattern."""
         self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now()))
 
     # --- effects ---------------------------------------------------------------

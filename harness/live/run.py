@@ -44,7 +44,7 @@ FIRST_LEADER_S: Final = 20.0
 
 @dataclass(frozen=True, slots=True)
 class Incomplete:
-    """Why a run ended early.  The command's exit code is ``code``, or that of a worse verdict."""
+    """Why a run ended early.  The command's exit code is ``code``, unless the verdict is worse."""
 
     reason: str
     code: ExitCode

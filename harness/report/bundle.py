@@ -49,7 +49,7 @@ def main(arguments: list[str]) -> int:
         stale = [name for name in names if not _alike(made / name, BUILT.parent / name)]
         if "--check" in arguments:
             for name in stale:
-                sys.stderr.write(f"{BUILT.parent / name}: not what would be built\n")
+                sys.stderr.write(f"{BUILT.parent / name}: out of date; run again without --check\n")
             return 1 if stale else 0
         for name in stale:
             shutil.copyfile(made / name, BUILT.parent / name)

@@ -16,7 +16,7 @@ STEPS_MAX: Final = 12
 def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
     """Return an ``<svg>`` element in which every text is escaped.
 
-    Return ``None`` if the anomaly is no cycle of this history, or too large a one.
+    Return ``None`` if the anomaly is not a cycle in this history, or if the cycle is too large.
     """
     if not 0 < len(anomaly.cycle) <= STEPS_MAX:
         return None
@@ -28,7 +28,7 @@ def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
         Edge(edge.earlier, edge.later, shortened(edge.kind), shortened(edge.key))
         for edge in anomaly.cycle
     ]
-    # Their steps stand in the explanation: here they would make a drawing too wide to read.
+    # The explanation lists the transactions' steps; here they would make the drawing too wide.
     texts = {op.index: f"op {op.index}, process {op.process}" for op in ops}
     return picture(edges, texts, names_in_cycle(anomaly), title=shortened(anomaly.explanation))
 

@@ -32,7 +32,7 @@ class ReportData:
         replay_command: The command line that makes the run again, or checks the file again.
         verdict: The combined verdict; the page repeats it and never forms its own.
         checks: The verdicts that it was combined from.
-        cluster: The life of the nodes as their traces tell it, on the clock of the history.
+        cluster: The life of the nodes according to their traces, on the clock of the history.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Which nodes an operation went to and who answered it, by the operation's index, as
@@ -66,7 +66,7 @@ class Span:
 
 
 def span_of(anomaly: Anomaly, history: History) -> Span | None:
-    """Return when ``anomaly`` happened; ``None`` if neither node events nor operations tell."""
+    """Return when ``anomaly`` happened; ``None`` if neither node events nor operations show it."""
     named = frozenset({*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])})
     ops = [history.op(index) for index in sorted(named) if index < len(history.ops)]
     answers = [op.completed for op in ops if op.completed != FOREVER]

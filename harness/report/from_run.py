@@ -35,7 +35,7 @@ OVERHEARD: Final = (
 
 
 _READ_ONLY: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
-"""The errors of writing to a store that its user may only read."""
+"""The errors raised by writing to a read-only store."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -143,8 +143,8 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
 def communication(run: RunDirectory, analysis: Analysis) -> Communication:
     """Find out who talked with whom.
 
-    A simulated run is repeated to record its messages.  If that gives another history than the
-    stored one, since the code has changed, and for live runs, messages are derived from traces.
+    A simulated run is repeated to record its messages.  Messages are derived from traces instead if
+    the run was live, or if the code has changed so that the repetition gives a different history.
     """
     config, history = analysis.record.config, analysis.history
     verdict = analysis.verdict

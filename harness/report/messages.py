@@ -104,7 +104,7 @@ def derived(
 def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Messages:
     """Return at most ``ARROWS_MAX`` arrows: those that departed nearest to one of ``moments``.
 
-    Without any moments, they are the first ones.  No more than that many are kept in memory.
+    Without ``moments``, return the earliest arrows.  At most ``ARROWS_MAX`` are held in memory.
     """
     ordered = sorted(moments)
     count = 0
@@ -147,7 +147,7 @@ def _distance(at: int, moments: Sequence[int]) -> int:
 
 
 class _Recorded:
-    """The times of some events of all nodes, for looking up.
+    """An index of when nodes campaigned, won elections, and appended and committed entries.
 
     Attributes:
         candidacies: When a node became a candidate, by node and term.
@@ -213,9 +213,10 @@ def _votes(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterat
 
 
 def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
-    """Yield an arrow for all entries that a node appended at one instant, from its source.
+    """Yield one arrow from the node's sync source for each batch of entries appended together.
 
-    They departed, at the earliest, when the source had them and the node had chosen it.
+    The arrow starts at the earliest possible moment: once the source had the entries and the node
+    had chosen that source.
     """
     source: str | None = None
     asked = 0
@@ -333,7 +334,7 @@ def _exchanges(
 ) -> Iterator[Arrow]:
     """Yield the request and the reply of each attempt.
 
-    If no trace tells when the node received and answered it, they meet halfway.
+    If no trace shows when the node received and answered the request, the two arrows meet halfway.
     """
     for op in sorted(attempts):
         for attempt in attempts[op]:

@@ -43,7 +43,10 @@ ANOMALIES_MAX: Final = 50
 DETAIL_LINES_MAX: Final = 60
 
 DRAWING_WIDTH_MAX: Final = 720
-"""Operations whose drawing is wider, in pixels, are listed where the nodes are drawn beside it."""
+"""The widest drawing of operations, in pixels, that fits beside the drawing of the nodes.
+
+If the drawing is wider, the operations are listed instead.
+"""
 
 NEVER: Final = 2**63
 NOTES_MAX: Final = 500

@@ -133,8 +133,9 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
 
     A client whose call was never answered goes on as a new process.  By convention that has the old
     number plus the number of clients.  If there is no such client, the new process belongs to the
-    one that has waited for longest, or to a new one if none waits.  Among more processes than
-    ``ROWS_MAX`` it may also succeed one that got all its answers, so that there are fewer rows.
+    one that has waited for longest, or to a new one if none waits.  If there are more than
+    ``ROWS_MAX`` processes, a new process may also take over the row of a process that got all its
+    answers, which saves rows.
     """
     begins = {op.process: op.invoked for op in reversed(ops)}
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
@@ -249,7 +250,7 @@ def _colour_of(kind: str, *, cuts: bool) -> str:
 
 
 def _cuts_of(fault: FaultWindow) -> Sequence[Link]:
-    """Return the links that a fault cuts; one that only slows them down names them, too."""
+    """Return the links that a fault cuts; none if it names links but only disturbs them."""
     return () if effects_of(fault.kind) & Effect.DISTURBS_LINKS else cuts_in(fault.detail)
 
 
@@ -340,7 +341,7 @@ def _down(
 def _with_ends(
     roles: Sequence[Point[str]], down: Sequence[tuple[int, int, str]]
 ) -> Sequence[Point[str]]:
-    """Return the roles of a node with "down" for the times when it was down; then it follows."""
+    """Return a node's roles, adding "down" for each outage and "follower" after it."""
     changes = [
         point for began, until, _ in down for point in (Point(began, DOWN), Point(until, FOLLOWER))
     ]

@@ -34,7 +34,7 @@ def routes_from_traces(
     traces: Mapping[str, Sequence[NodeEvent]],
     writes: Mapping[Write, int],
 ) -> dict[int, str]:
-    """Describe routes by operation, as far as the traces of a run tell them.
+    """Describe routes by operation, as far as the traces of a run show them.
 
     For an acknowledged write that is the node that acknowledged it, and its log entry.  If clients
     always ask the same node first, that node is named for every operation.

@@ -109,8 +109,8 @@ def by_operation(history: History, attempts: Iterable[Attempt]) -> dict[int, lis
         of_client.setdefault(attempt.client, []).append(attempt)
     found: dict[int, list[Attempt]] = {}
     for op in reversed(history.ops):
-        # Attempts do not name their operation: the latest operation of a process takes those since
-        # it began, and leaves the others to the operations before it.
+        # Attempts do not name their operation: the latest operation of a process takes the attempts
+        # made since it began, and leaves the others to the operations before it.
         mine = of_client.get(f"p{op.process}", [])
         taken: list[Attempt] = []
         while mine and mine[-1].departed >= op.invoked:

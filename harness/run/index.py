@@ -24,7 +24,7 @@ from hearsay.harness.wall_clock import utc_now
 
 FILE_NAME: Final = ".index.sqlite"
 LAYOUT: Final = 3
-"""Version of the table's columns.  A table of another version is created anew."""
+"""Version of the table's columns.  A table of another version is rebuilt."""
 
 NOT_JUDGED: Final = "not judged"
 UNREADABLE: Final = "unreadable"
@@ -52,7 +52,7 @@ class RunSummary:
         found: "checker: kind" for each kind of anomaly.
         bug: The bug of the zoo that its nodes had; empty for correct nodes.
         campaign: The campaign that it belongs to, or empty.
-        size: The room that its files took on the disk when the row was made, in bytes.
+        size: The disk space that its files took when the row was made, in bytes.
     """
 
     name: str
@@ -84,7 +84,8 @@ class Filter:
     Attributes:
         fault: A kind of fault that its configuration names, or "none".
         bug: The name of a bug; "none" for correct nodes, "any" for wrong ones.
-        since, until: Beginnings of ISO times ("2026-11-28", "2026-11-28T10"); both are inclusive.
+        since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
+            inclusive.
         text: Must occur in the name, sentence, anomalies, bug or campaign, in upper or lower case.
     """
 
@@ -243,7 +244,8 @@ class RunIndex:
     def _follow_unjudged(self) -> int:
         """Read the runs that had no verdict when they were last read, but have one now.
 
-        Their folder need not show it: the process may have ended before ``RunStore.judged``.
+        Their folder's modification time may be unchanged: the process may have ended before
+        ``RunStore.judged``.
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]
@@ -276,7 +278,7 @@ def search_runs(root: Path, which: Filter = EVERYTHING, *, limit: int = -1) -> l
 
 
 def _opened(root: Path) -> sqlite3.Connection:
-    """Open the table, anew if its file is damaged; in memory if the store is read-only."""
+    """Open the table; recreate a damaged file, and work in memory if the store is read-only."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
     for attempt in (1, 2) if may_write else ():

@@ -38,7 +38,7 @@ class RunOption:
         unit: Is printed after the value on pages.
         metavar: Stands for the value in ``--help``.
         only_live: Whether simulated runs lack the option.
-        field, type, default: Those of the field.
+        field, type, default: The name, type and default of its field in ``RunOptions``.
     """
 
     help: str
@@ -185,11 +185,15 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     tls: Annotated[bool, RunOption(help="Use mutual TLS on every link.", only_live=True)] = False
     seed: Annotated[int, RunOption(help="Seed of every random choice; default: a new one.")]
     reseeded: dict[str, int] = {}
-    """Random streams ("workload", "world/network" ...) that use another seed than ``seed``, and
-    that seed.  So a search can draw one stream anew and keep the others."""
+    """Seeds that override ``seed`` for single random streams ("workload", "world/network" ...).
+
+    This lets a search redraw one stream and keep the others.
+    """
     branches: dict[int, int] = {}
-    """Moments of a simulated run, in nanoseconds, from which all streams use another seed, and that
-    seed.  Until the first of them the run is the same as without branches."""
+    """Maps moments of a simulated run, in nanoseconds, to the seed of all streams from then on.
+
+    Until the first such moment, the run is the same as without branches.
+    """
 
     def stream(self, *path: str) -> random.Random:
         """Return the random numbers for one purpose, independent of those for any other."""

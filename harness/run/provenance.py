@@ -45,7 +45,7 @@ def record_of(
 def commit() -> str | None:
     """Return the commit of the running code, followed by "+" if files have changed since.
 
-    Return ``None`` if Hearsay is installed, since a repository around it is somebody else's.
+    Return ``None`` if Hearsay is installed as a package: any enclosing repository is not ours.
     """
     if not (_ROOT / ".git").exists():
         return None

@@ -14,7 +14,7 @@ from hearsay.harness.wall_clock import utc_now
 MIB: Final = 2**20
 GIB: Final = 2**30
 LARGE: Final = 10 * GIB
-"""From this size on, the user is told how to delete runs."""
+"""Once the store reaches this size, the user is told how to delete runs."""
 
 ABANDONED_S: Final = 24 * 3600
 """A run without a verdict counts as under way until its files have not changed for this long."""
@@ -23,7 +23,8 @@ ABANDONED_S: Final = 24 * 3600
 def prune(root: Path, which: Filter, *, keep: int, size_max: int = 0) -> list[RunSummary]:
     """Delete runs that ``which`` selects, the oldest first, and return them.
 
-    Runs that failed are only deleted if ``which`` asks for their verdict, and runs under way never.
+    Failed runs are deleted only if ``which`` asks for their verdict.  Runs in progress are never
+    deleted.
 
     Args:
         keep: Keep this many of the latest runs that ``which`` selects.

@@ -47,7 +47,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
         command: The command that repeats the run.
         arguments: The arguments of the command that made it.
         clock_origin_ns: The reading of the machine's monotonic clock at time 0 of the journal;
-            traces have times of that clock.
+            times in traces use that clock.
         world: The simulated world; ``None`` for a live run.
         script: The calls that replaced those of the workload, if any.
         campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.

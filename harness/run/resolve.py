@@ -1,4 +1,4 @@
-"""Turn what people type into the options of a run, and look up what these name."""
+"""Turn what people type into the options of a run, and look up its workload and clients."""
 
 from __future__ import annotations
 
@@ -77,11 +77,12 @@ def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
 def _kinds(text: str) -> list[str]:
     """Return the kinds of faults that ``text`` lists.
 
-    Text without any is refused: it comes from an unset variable, and would switch off all faults.
+    An empty list is refused: it probably comes from an unset variable, and would switch off all
+    faults.
     """
     kinds = [kind for part in text.split(",") if (kind := part.strip())]
     if not kinds:
-        raise BadInput("--faults: this is empty; name kinds of faults, or none")
+        raise BadInput("--faults: the list is empty; name kinds of faults, or none")
     if kinds == ["none"]:
         return []
     if "none" in kinds:
@@ -90,7 +91,7 @@ def _kinds(text: str) -> list[str]:
 
 
 def _named_values(texts: Iterable[str]) -> dict[str, str]:
-    """Return what "NAME=VALUE" settings of a user's system say; the system checks them later."""
+    """Parse the "NAME=VALUE" settings of a user's system; the system checks them later."""
     settings: dict[str, str] = {}
     for text in texts:
         name, equals, value = text.partition("=")
@@ -103,7 +104,7 @@ def _named_values(texts: Iterable[str]) -> dict[str, str]:
 
 
 def settings_of(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
-    """Return what "NAME=VALUE" options mean for the workload ``name``, or for any workload.
+    """Parse "NAME=VALUE" options for the workload ``name``, or for any workload.
 
     Raises ``BadInput`` if one is wrong.
     """

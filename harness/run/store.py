@@ -59,7 +59,7 @@ class RunDirectory:
 
     @property
     def clients(self) -> Path:
-        """Return the file of what clients of a live run sent
+        """Return the log of client requests in a live run
         (``hearsay.harness.run.client_log``)."""
         return self.path / "clients.jsonl"
 
@@ -256,7 +256,7 @@ def _require_room(folder: Path) -> None:
 
 
 def make_unique(parent: Path, stem: str) -> Path:
-    """Create the folder ``stem`` in ``parent``, with a number if there is one of that name."""
+    """Create the folder ``stem`` in ``parent``, adding a number if the name is taken."""
     attempt = 1
     while True:
         path = parent / (stem if attempt == 1 else f"{stem}-{attempt}")

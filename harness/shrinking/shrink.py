@@ -1,8 +1,7 @@
 """Shrink a failing simulated run to the fewest steps that still fail.
 
 A candidate fails if the same checker finds the same kind of anomaly.  If the nodes have a planted
-bug, correct nodes must not be accused of anything in the same run, but for them it may be
-inconclusive.
+bug, the same run with correct nodes must be valid or inconclusive.
 
 Much in a run depends on chance, and each step that is dropped changes all later draws.  So a
 promising candidate is also tried in a few other worlds, which differ in their seed only.
@@ -38,7 +37,7 @@ WORLDS: Final = 3
 """Number of other worlds in which a promising candidate is tried."""
 
 SHORT: Final = 2_000 * MS
-"""Halves of a run are tried in other worlds only as long as they are longer than this."""
+"""A run is halved and tried in other worlds only while the half is longer than this."""
 
 FEW_STEPS: Final = 30
 """Some searches are worth their time only for runs with at most this many steps."""
@@ -49,7 +48,7 @@ CHOICES_MAX: Final = 60
 """Subsets of the steps are tried only while there are at most this many of one size."""
 
 NODES_MIN: Final = 3
-"""Fewer nodes do not survive any fault, so failures of theirs show nothing."""
+"""Smaller clusters tolerate no faults, so their failures prove nothing."""
 
 PREFERRED: Final = ("raft", "linearizable")
 """Checkers that need the fewest steps to find something, the best first."""
@@ -103,11 +102,11 @@ class Shrinking:
         """Prepare to shrink ``plan``.
 
         Args:
-            failures: Those of ``plan``; the search settles for the one that comes first in the
-                run.
+            failures: The failures that ``plan`` shows; the search keeps the one that comes first in
+                the run.
             judging: Returns the budget of the checkers for one run.
-            may_go_on: Is asked before each run once the calls are written down; the search ends
-                if it returns false.
+            may_go_on: Is asked before each run once the calls are recorded as a script; the search
+                ends if it returns false.
             saw: Is called after each run.
         """
         self.best = plan
@@ -157,7 +156,7 @@ class Shrinking:
         return isinstance(simulate(plan, CORRECT).verdict(self._judging()), Invalid)
 
     def _run(self, plan: Plan) -> Simulated:
-        # A plan without written calls can't be stored, so writing them down has no budget.
+        # A plan without a script cannot be stored, so the budget applies only once there is one.
         if self.best.script is not None and not self._may_go_on(self):
             raise Spent
         simulated = simulate(plan)
@@ -171,8 +170,9 @@ class Shrinking:
         """Shrink until nothing more can be left out.
 
         Raises:
-            BadInput: With its calls written down the run does not fail, so it cannot be shrunk.
-            Spent: The budget was used up before; ``best`` is valid all the same.
+            BadInput: The run does not fail when its calls come from a script, so it cannot be
+                shrunk.
+            Spent: The budget ran out first; ``best`` is still usable.
         """
         self._write_down()
         self._choose_failure()
@@ -222,7 +222,7 @@ class Shrinking:
         return self._shown_in(simulate(self.best))[0]
 
     def _choose_failure(self) -> None:
-        """Settle for the failure that comes first in the run, since it needs the fewest steps."""
+        """Keep only the failure that comes first in the run, since it needs the fewest steps."""
         if len(self.failures) > 1:
             self.doing = "finding the first failure"
             self._end_early()

@@ -193,7 +193,7 @@ def rounded(plan: Plan, unit: int) -> Plan:
 
 
 def shifted(plan: Plan, shift: int) -> Plan:
-    """Move all faults against the calls, by ``shift`` nanoseconds, which may be negative."""
+    """Move all faults relative to the calls, by ``shift`` nanoseconds, which may be negative."""
     faults = faults_of(plan)
     by = max(shift, -faults[0].at_ns) if faults else 0
     return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))

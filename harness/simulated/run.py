@@ -62,7 +62,7 @@ class Plan:
 
 
 def branched(plan: Plan, at_ns: int, seed: int) -> Plan:
-    """Return a plan whose run is that of ``plan`` until ``at_ns``, and then draws from ``seed``."""
+    """Return a plan that runs like ``plan`` until ``at_ns``, and then draws from ``seed``."""
     earlier = {moment: other for moment, other in plan.config.branches.items() if moment < at_ns}
     config = structs.replace(plan.config, branches={**earlier, at_ns: seed})
     return replace(plan, config=config)
@@ -200,7 +200,7 @@ def simulate(
     )
 
     def branch(seed: int) -> None:
-        """Draw all that is still to come from ``seed``."""
+        """Draw all further random choices from ``seed``."""
         for path, rng in streams.items():
             rng.setstate(derive(seed, *path).getstate())
         cluster.redraw()

@@ -20,7 +20,7 @@ class OperationClient(Protocol):
 
     @property
     def asked(self) -> str:
-        """Return the node that the latest call went to last; "" before the first."""
+        """Return the last node contacted for the latest call; "" before the first call."""
 
     async def call(self, call: Call) -> Outcome:
         """Send ``call`` to the system and return its outcome.

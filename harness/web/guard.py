@@ -27,7 +27,7 @@ _HEADERS: Final = {
 
 
 class Guard:
-    """Middleware that refuses requests of other sites' pages and all but GET and HEAD.
+    """Middleware that refuses cross-site requests, and all methods except GET and HEAD.
 
     It adds the security headers to every response.
     """

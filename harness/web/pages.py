@@ -30,7 +30,7 @@ JOURNAL_BYTES_MAX: Final = 64 << 20
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Check:
-    """The verdict of one checker; ``kinds`` are those of its anomalies, each with their number."""
+    """The verdict of one checker; ``kinds`` counts its anomalies by kind."""
 
     name: str
     verdict: str

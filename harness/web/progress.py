@@ -32,11 +32,11 @@ from hearsay.histories.op import SECOND
 
 LOOK_AGAIN_S: Final = 0.5
 SILENCE_MAX_S: Final = 60.0
-"""After this long without a new line, the run of a journal counts as ended."""
+"""A run counts as ended when its journal has not grown for this long."""
 
 EVENTS_MAX: Final = 40
 SECONDS_MAX: Final = 120
-"""For this many seconds the number of answers is told."""
+"""The number of answers per second is reported for this many of the latest seconds."""
 
 _BYTES_AT_ONCE: Final = 4 << 20
 
@@ -46,9 +46,9 @@ class Progress(Struct, frozen=True, kw_only=True):
 
     Attributes:
         time: When the latest event happened, in nanoseconds since the start of the run.
-        ok, failed, unknown: How many operations ended how.
-        leader: The node that was elected last, with its term; empty if no trace tells of one.
-        faults: Those that hold now.
+        ok, failed, unknown: The number of operations with each outcome.
+        leader: The node that was elected last, with its term; empty if no trace shows an election.
+        faults: The faults that are active now.
         seconds: For each of the latest seconds the number of answers, and whether a fault held.
         events: The latest faults and notes in words, the newest last.
         judged: Whether the verdict is stored, so that nothing more will come.
@@ -90,7 +90,7 @@ class _Growing:
 
 
 class Follower:
-    """Tells the progress of a run, by reading what is new in its files."""
+    """Reports the progress of a run, by reading what is new in its files."""
 
     def __init__(self, run: RunDirectory) -> None:
         self._run = run
@@ -168,7 +168,7 @@ class Follower:
         self._time = event.time
 
     def _reach(self, time: int) -> None:
-        """Begin the seconds up to ``time``."""
+        """Add an empty counter for each new second up to ``time``."""
         for _ in range(min(time // SECOND - self._time // SECOND, SECONDS_MAX)):
             self._seconds.append((0, bool(self._faults)))
 

@@ -32,7 +32,7 @@ def _environment() -> Environment:
 
 
 def _happened(sentence: str) -> str:
-    """Return the sentence of a verdict without the verdict, which stands beside it in colour."""
+    """Return a verdict's sentence without its first word, which the page shows in colour."""
     word, _, rest = sentence.partition(": ")
     return rest if rest and word.lower() in WORDS else sentence
 

@@ -1,4 +1,4 @@
-"""Find the cluster that the commands of ``hearsay cluster`` are about."""
+"""Find the cluster that the commands of ``hearsay cluster`` act on."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 
 
 def known_cluster(configuration: Path | None, data: Path) -> Configuration:
-    """Read the file ``configuration``, or that of the cluster that was started in ``data``.
+    """Read the file ``configuration``, or else the configuration of the cluster in ``data``.
 
     Raises:
         BadInput: No cluster was started there.

@@ -123,7 +123,7 @@ def _newcomer(
     """Return how to start ``node``: at its earlier address if it ran before, else at the one in
     the configuration, else at ``address``.
 
-    If other nodes serve metrics it does, too, and the address for that is chosen in the same way.
+    If the other nodes serve metrics, so does this one, at an address chosen in the same way.
     """
     earlier = data / node / FILE_NAME
     address = known.addresses.get(node, address)

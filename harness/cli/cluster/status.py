@@ -89,8 +89,10 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
 async def _looks(
     connections: Connections, stop: asyncio.Event, *, watch: bool
 ) -> AsyncIterator[Statuses]:
-    """Yield the status of every node, also of those that only other nodes know; with ``watch``
-    repeatedly, until ``stop`` is set."""
+    """Yield the status of every node, including nodes that are known only to their peers.
+
+    With ``watch``, repeat until ``stop`` is set.
+    """
     requests = itertools.count(1)
     while True:
         statuses: dict[NodeId, Status | None] = {}

@@ -14,7 +14,7 @@ from hearsay.histories.op import FOREVER, Op
 
 FAILURE: Final = "failure"
 AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' shows everything."
-"""The last line of a listing that was limited without being asked to."""
+"""The last line of a listing that was narrowed to the failure by default."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,7 +36,8 @@ def part_around(
 ) -> Part | None:
     """Return the part of a run that ``around`` means, with ``within_ms`` before and after it.
 
-    ``None`` means the failure, if the run has one; the result is ``None`` if it has none.
+    If ``around`` is ``None``, return the part around the run's failure, or ``None`` if the run did
+    not fail.
 
     Raises:
         BadInput: There is no such operation or no failure; the message names the option.

@@ -42,11 +42,11 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call, describe_key, describe_value
 
 OPTIONS_FOR_RUNS: Final = ("--seconds", "--json", "--store", "--report")
-"""Every run has a report, so asking for one is no mistake."""
+"""The options that also apply to runs.  ``--report`` is harmless: every run has a report."""
 
 
 class _Renamed(dict[str, str]):
-    """The new names of functions by their old ones; ``unused`` has those that no entry had."""
+    """Maps old function names to new ones; ``unused`` holds the old names never looked up."""
 
     def __init__(self, renamed: Mapping[str, str]) -> None:
         super().__init__(renamed)
@@ -66,7 +66,7 @@ class FileOptions:
         format: One of ``FORMATS``; ``None`` means that it is detected.
         renamed: Names of functions in the file, each with the name that it stands for.
         draw: The directory for pictures of dependency cycles.
-        report: The command as typed if it asks for a report, which shows it; else empty.
+        report: The command line to show in the report; empty if no report was requested.
         typed: The names of all options that were typed.
     """
 
@@ -78,7 +78,7 @@ class FileOptions:
     typed: tuple[str, ...] = ()
 
     def require_none(self, target: str) -> None:
-        """Raise ``BadInput`` for a missing file, and for a run if an option is only for files."""
+        """Raise ``BadInput`` if ``target`` is a missing file, or a run with a file-only option."""
         if Path(target).suffix and not Path(target).exists():
             raise BadInput(f"{target}: no such file")
         if foreign := [option for option in self.typed if option not in OPTIONS_FOR_RUNS]:
@@ -107,7 +107,7 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
     Raises:
         BadInput: An option is wrong, or the file has calls that its model or workload does not
             know.
-        HistoryError: The file cannot be read, or is no history.
+        HistoryError: The file cannot be read, or is not a history.
     """
     if options.format is not None and options.format not in FORMATS:
         raise BadInput(f"--format: {not_one_of(options.format, FORMATS)}")
@@ -191,7 +191,7 @@ def _require_fitting(path: Path, history: History, question: Question) -> None:
             ]
             fit = f"; these calls fit {', '.join(fitting)}" if fitting else ""
             raise BadInput(
-                f"{path}: op {op.index} is {call!r}, which is no call of a register: name a model "
+                f"{path}: op {op.index} is {call!r}, which is not a register call: name a model "
                 f"with --model, or a workload with --workload{fit}"
             )
 
@@ -253,9 +253,9 @@ def _beginning_hint(history: History) -> str:
 
 
 def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
-    """Return whether transactions wrote every value that was read, so that none was there before.
+    """Return whether every value read came from a transaction rather than the initial contents.
 
-    Many files of transactions do not have them in the order of time.
+    This relies on the verdicts, because many files do not list transactions in order of time.
     """
     return _is_of_transactions(question) and not any(
         anomaly.kind == "garbage-read"

@@ -102,7 +102,7 @@ def check(
 
 
 def _typed(context: typer.Context) -> tuple[str, ...]:
-    """Return the names of the options that the user typed, also those that have their default."""
+    """Return the names of the options that the user typed, even with their default value."""
     return tuple(
         parameter.opts[0]
         for parameter in context.command.params
@@ -182,7 +182,7 @@ def log(
 ) -> None:
     """Show everything that a run recorded, in order of time.
 
-    That is operations, faults, traces of the nodes and their logs.
+    This includes operations, faults, and the traces and logs of the nodes.
     """
     from hearsay.harness.cli.inspecting.log import Wanted, show_log
 
@@ -280,7 +280,7 @@ def systems(
 def init(
     file: Annotated[Path, typer.Argument(help="File to write.")] = Path("my_system.py"),
 ) -> None:
-    """Write the beginning of a file for your own system."""
+    """Write a starter file for your own system."""
     from hearsay.harness.cli.inspecting.systems import write_start
 
     raise typer.Exit(write_start(file))

@@ -25,14 +25,14 @@ from hearsay.harness.wall_clock import deadline_after
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 
 CHECK_SECONDS: Final = 60.0
-"""Messages near a violation are exported, and looking for it may take this long."""
+"""The time limit for finding violations, which decide which messages are exported."""
 
 STANDARD_OUTPUT: Final = "-"
 
 Write: TypeAlias = Callable[[TextIO, Path], None]
 """A function that writes an export to an open text file or, for binary formats, to its path."""
 Prepare: TypeAlias = Callable[[Source], Write]
-"""A function that converts a source, or raises what is wrong with it before a file is created."""
+"""A function that converts a source, raising any error before a file is created."""
 
 
 def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCode:
@@ -106,7 +106,7 @@ def _edn(source: Source) -> Iterable[str]:
 
 
 OF_RUNS: Final = ("shiviz", "dot")
-"""The formats that need what only a run has: traces, or a verdict."""
+"""The formats that work only for runs, because they need traces or a verdict."""
 
 FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
     "perfetto": ("perfetto.json", _text(_perfetto, end="")),

@@ -53,7 +53,7 @@ class Wanted:
 
     @property
     def is_everything(self) -> bool:
-        """Return whether no option selects anything."""
+        """Return whether no option narrows the selection."""
         return self == Wanted(within_ms=self.within_ms)
 
     def accepts(self) -> Callable[[Op], bool]:
@@ -105,7 +105,7 @@ def show_history(target: str, wanted: Wanted, store: Path, *, as_json: bool) -> 
 
 
 def _require_known(keys: Sequence[str], ops: Sequence[Op]) -> None:
-    """Raise ``BadInput`` if no operation has one of the ``keys``."""
+    """Raise ``BadInput`` if any of the ``keys`` occurs in no operation."""
     if not keys:
         return
     known = frozenset[str]().union(*map(_keys, ops))
@@ -113,7 +113,7 @@ def _require_known(keys: Sequence[str], ops: Sequence[Op]) -> None:
         if key not in known:
             there = sorted(known)
             more = f" and {len(there) - _KEYS_MAX:,} more" if len(there) > _KEYS_MAX else ""
-            raise BadInput(f"--key: there is no {key!r}, but {', '.join(there[:_KEYS_MAX])}{more}")
+            raise BadInput(f"--key: no key {key!r}; there are {', '.join(there[:_KEYS_MAX])}{more}")
 
 
 def _keys(op: Op) -> frozenset[str]:

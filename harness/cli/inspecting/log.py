@@ -36,7 +36,7 @@ class Wanted:
 
     @property
     def is_everything(self) -> bool:
-        """Return whether no option selects anything."""
+        """Return whether no option narrows the selection."""
         return not (
             self.around or self.who or self.sources or (self.begin_s, self.end_s) != (None, None)
         )

@@ -80,9 +80,9 @@ class RunsOptions:
 
 
 def moment(option: str, text: str) -> str:
-    """Return the time that ``text`` means, as the beginning of an ISO time.
+    """Return the time that ``text`` means, as a prefix of an ISO timestamp.
 
-    ``text`` is such a beginning itself, or a duration before now, such as "12h".
+    ``text`` is either such a prefix or a duration before now, such as "12h".
 
     Raises:
         BadInput: It is neither; the message names ``option``.
@@ -141,7 +141,7 @@ def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
 
 
 def hint_to_prune(store: Path) -> str:
-    """Return a sentence that tells how to delete runs, or "" if they do not take much room."""
+    """Return a hint on how to delete runs, or "" if they do not take much room."""
     with suppress(EnvironmentFailure), closing(RunIndex(store)) as index:
         index.refresh()
         return _hint(store, index.size())
@@ -173,8 +173,8 @@ def _prune(chosen: RunsOptions, which: Filter, store: Path, *, as_json: bool) ->
         spared = Counter(run.verdict for run in index.search(which))
     freed = sum(run.size for run in deleted)
     print(
-        f"Deleted {counted(len(deleted), 'run')} of {_room(freed)}; "
-        f"{counted(left, 'run')} of {_room(size)} remain."
+        f"Deleted {counted(len(deleted), 'run')} ({_room(freed)}); "
+        f"{counted(left, 'run')} ({_room(size)}) remain."
     )
     for verdict in ("inconclusive", "invalid"):
         if spared[verdict] and which.verdict is None:

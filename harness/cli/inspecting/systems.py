@@ -62,7 +62,7 @@ def about(name: str) -> About:
 
 
 def _values(kind: ast.expr, default: ast.expr) -> tuple[str, ...]:
-    """Return the values that ``Literal["a", "b"]`` allows, the default first; else only that."""
+    """Return an option's default, followed by the other values if its type is a ``Literal``."""
     first = str(ast.literal_eval(default))
     if not isinstance(kind, ast.Subscript):
         return (first,)

@@ -1,4 +1,4 @@
-"""Tell history files from runs: commands take either as their target."""
+"""Distinguish history files from runs: commands take either as their target."""
 
 from __future__ import annotations
 

@@ -173,7 +173,7 @@ def explore(
         typer.Option(help="Number of nodes; default: 3, or as many as the bug needs."),
     ] = None,
     entries: Annotated[
-        int, typer.Option(help="Number of entries of clients that the logs may hold at a time.")
+        int, typer.Option(help="Number of client entries that the logs may hold at a time.")
     ] = 2,
     terms: Annotated[int, typer.Option(help="Last term for which a node may campaign.")] = 3,
     crashes: Annotated[
@@ -276,7 +276,7 @@ def replay(
 ) -> None:
     """Run a stored run again.
 
-    A simulated run is repeated exactly. Of a live run only the plan is repeated: the same calls
+    A simulated run is repeated exactly. For a live run, only the plan is repeated: the same calls
     and faults, but with new timing.
 
     With --until a simulated run goes on differently from that moment, once for each seed: with the

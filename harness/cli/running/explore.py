@@ -99,7 +99,10 @@ def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored
 
 
 def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
-    """Return the verdict of a search that found nothing; ``is_full``: it saw too many states."""
+    """Return the verdict of a search that found nothing.
+
+    ``is_full`` says whether the search reached its limit of states.
+    """
     seen = f"{explored.states:,} states, {explored.conversations:,} different conversations"
     if explored.complete:
         note = f"complete: {seen}; every state can be reached in {explored.steps} steps"

@@ -1,4 +1,4 @@
-"""``hearsay shrink``: reduce a failing run to the fewest steps, and write a test of them."""
+"""``hearsay shrink``: reduce a failing run to the fewest steps, and write a regression test."""
 
 from __future__ import annotations
 

@@ -46,12 +46,12 @@ from hearsay.histories.quantities import counted
 
 CHECK_SECONDS: Final = 60.0
 TOLD_FROM: Final = 1_000
-"""From this number of seeds on, progress is printed even without a terminal: they take minutes."""
+"""This many seeds or more take minutes, so progress is printed even without a terminal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SimulateOptions:
-    """The options of ``hearsay simulate`` as they were typed; ``given`` has those of its runs."""
+    """The options of ``hearsay simulate`` as they were typed; ``given`` holds the run options."""
 
     given: GivenOptions
     seeds: str
@@ -143,8 +143,7 @@ class Tally:
         return ", ".join(f"{number:,} {verdict}" for verdict, number in self.verdicts.items())
 
     def discoveries(self) -> tuple[int, int]:
-        """Return the size of the last tenth of the seeds, and how many states no earlier one
-        had."""
+        """Return how many seeds make up the last tenth, and how many new states they found."""
         last = sorted(self.seeds)[-max(1, len(self.seeds) // 10) :]
         return len(last), sum(seed >= last[0] for seed in self.first.values())
 
@@ -184,7 +183,7 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
 
 
 def remark_on_one_seed(text: str) -> str:
-    """Return a hint for people who typed a number of seeds: it means one seed, not so many."""
+    """Return a hint that ``--seeds N`` means the single seed N, not N seeds; "" if not needed."""
     if not text.isdecimal() or int(text) < 2:
         return ""
     number = int(text)

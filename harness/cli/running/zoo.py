@@ -79,8 +79,8 @@ class ZooOptions:
 def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     """Hunt the chosen bugs and print a table.  Runs of live clusters are kept in ``store``.
 
-    Return ``INVALID`` if a bug was missed that is known to be found, if a directed schedule did
-    not reveal its bug, or if correct nodes were accused.
+    Return ``INVALID`` if random search missed a bug that it usually finds, if a directed schedule
+    did not reveal its bug, or if correct nodes were accused.
     """
     chosen.check()
     console = Terminal(soft_wrap=False)
@@ -145,7 +145,7 @@ def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
 
 
 def _shrink(chosen: ZooOptions, row: Row) -> None:
-    """Store the smallest run that the hunts of ``row`` lead to, if none so small is stored.
+    """Shrink the runs that caught a bug, and store the result if it beats the stored run.
 
     A stored run that no longer fails does not count.
     """

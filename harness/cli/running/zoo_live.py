@@ -39,7 +39,7 @@ def hunt_live(
 ) -> tuple[list[LiveRow], ExitCode]:
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
-    Return the rows of the table, and ``INVALID`` if a bug was missed that live clusters can show
+    Return the rows of the table, and ``INVALID`` if a bug that live clusters can show was missed,
     or if correct nodes were accused.  Raises the same errors as ``run_live``.
     """
     rows: list[LiveRow] = []
@@ -75,7 +75,7 @@ def _campaign(mutant: Mutant | None, seed: int, store: Path) -> tuple[str, ...]:
     faults, arguments = plan_faults(config), ("zoo", "--live")
     made = run_one(config, faults, RunStore(store), arguments, Terminal(quiet=True))
     if made.is_cut_short:
-        raise KeyboardInterrupt  # The user interrupted the run, and means the whole hunt.
+        raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
     return anomalies(read_verdicts(made.run.verdict))
 
 

@@ -25,7 +25,7 @@ class Member(NamedTuple):
 
 
 def rests_of(members: Sequence[Member], group: Sequence[Number]) -> tuple[Rest, ...]:
-    """Return the nodes of ``group`` by themselves, renamed to n0, n1 ..."""
+    """Return the state of each node of ``group``, with these nodes renamed to n0, n1 ..."""
     order = _order(members, group)
     rests = []
     for node in group:
@@ -38,7 +38,7 @@ def rests_of(members: Sequence[Member], group: Sequence[Number]) -> tuple[Rest, 
 def with_rests(
     members: Sequence[Member], group: Sequence[Number], rests: Sequence[Rest]
 ) -> list[Member]:
-    """Return ``members`` after the nodes of ``group`` have become ``rests``."""
+    """Return ``members`` with the states of the nodes in ``group`` replaced by ``rests``."""
     after = list(members)
     for node, rest in zip(group, rests, strict=True):
         after[node] = Member(*rest[:5], after[node].heard)
@@ -56,7 +56,7 @@ def with_rests(
 
 
 def simplified(members: Sequence[Member]) -> list[Member]:
-    """Leave out what cannot matter any more.
+    """Drop the parts of the state that can no longer affect anything.
 
     1. A candidate that can no longer get enough votes counts as a follower.
     2. Nobody will ask again for a vote in a term that has no candidate, and for which nobody will

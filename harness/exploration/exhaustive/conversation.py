@@ -1,6 +1,6 @@
-"""Conversations: something happens to one node, and messages follow from one another.
+"""Conversations: something happens to one node, which sets off a chain of messages.
 
-One step of an exploration is a conversation, broken off anywhere.
+One step of an exploration is a conversation, which may be cut short after any message.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class Opening(Enum):
     """What happens to the first member of a conversation."""
 
     TIME_OUT = "timeout"
-    """It hears no leader or, if it leads, no majority for too long."""
+    """It times out: it has not heard from a leader or, if it is the leader, from a majority."""
     VOTE = "vote"
     """It is a candidate, and its requests for votes arrive only now."""
     CALL = "call"
@@ -47,9 +47,9 @@ class Ending(NamedTuple):
     """The state in which a conversation leaves its members.
 
     Attributes:
-        committed: The longest log that one of them takes for committed.
-        read: The log on which the answer to a client's read rests, if it got one.
-        broken: The rule that one of them broke by itself, or "".
+        committed: The longest log that any member considers committed.
+        read: The log from which a client's read was answered, if there was an answer.
+        broken: The rule that a single member broke on its own, or "".
     """
 
     rests: tuple[Rest, ...]
@@ -61,13 +61,14 @@ class Ending(NamedTuple):
 def endings(
     kind: Kind, rests: tuple[Rest, ...], opening: Opening, *, crashes: bool
 ) -> dict[Ending, Conversation]:
-    """Return everything that a conversation of n0, n1 ... can change, and how.
+    """Return every possible ending for the nodes n0, n1 ..., each with a conversation to reach it.
 
-    They begin it as ``rests``. With ``crashes``, any of them may lose what is not on its disk.
+    The nodes start in the states ``rests``. Endings in which nothing happened are left out. With
+    ``crashes``, any node may lose data that is not on its disk.
     """
     found: dict[Ending, Conversation] = {}
     nodes = tuple(range(len(rests)))
-    # Whoever has news for another node tells it by a heartbeat, a pull, or the answer to one.
+    # News travels from node to node in a heartbeat, a pull, or the answer to either.
     patience = max(1, 4 * (len(rests) - 1))
     ways = [frozenset[int]()]
     for lost in ways:
@@ -77,7 +78,7 @@ def endings(
             ending = _ending(members, crashes=crashes)
             idle = idle + 1 if ending == latest else 0
             if idle == patience:
-                break  # They would go on for ever, without news.
+                break  # The nodes would go on for ever without changing state.
             if not idle:
                 latest = ending
                 found.setdefault(ending, Conversation(opening, nodes, lost, number))
@@ -95,10 +96,10 @@ def endings(
 def converse(
     members: Sequence[Participant], opening: Opening, lost: frozenset[int]
 ) -> Iterator[tuple[int, bool]]:
-    """Let ``members`` converse; yield at first, and whenever a message has arrived.
+    """Let ``members`` converse; yield once at the start, and whenever a message has arrived.
 
-    Messages arrive in the order in which they were sent. Yield the number of the latest, and
-    whether it was an answer followed by a request on the same link, which might arrive alone.
+    Messages arrive in the order in which they were sent. Yield the number of the latest message,
+    and whether it was an answer followed by a request on the same link, which might arrive alone.
     """
     speaker = members[0]
     match opening:
@@ -140,8 +141,8 @@ def _link(message: Message) -> tuple[str, str]:
 def _ending(members: Sequence[Participant], *, crashes: bool) -> Ending:
     rests = [member.rest() for member in members]
     if rests[0].stands and any(r.voted and r.term == rests[0].term for r in rests[1:]):
-        # Nobody can tell a vote that is lost from a request that has not arrived yet, except for
-        # the voter, which is free to do more in the second case.
+        # Only the voter can distinguish a lost vote from a request that has not arrived yet, and it
+        # has more options in the second case.
         rests[0] = rests[0]._replace(stands=False)
     committed = [rest.log[: one.commit] for rest, one in zip(rests, members, strict=True)]
     read = None

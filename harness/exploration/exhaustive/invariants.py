@@ -32,7 +32,7 @@ def broken_invariant(members: Sequence[Member], committed: Log) -> str:
 
 
 def agreed(one: Log, other: Log) -> Log | None:
-    """Return the longer of two committed logs; ``None`` if neither holds the other."""
+    """Return the longer of two committed logs; ``None`` if neither is a prefix of the other."""
     longer, shorter = (one, other) if len(one) >= len(other) else (other, one)
     return longer if _holds(longer, shorter) else None
 
@@ -42,7 +42,7 @@ def _holds(log: Log, prefix: Log) -> bool:
 
 
 def _match(one: Log, other: Log) -> bool:
-    """Return whether two logs are the same up to the last entry of one term that both have."""
+    """Return whether two logs agree up to the last index at which their terms are equal."""
     for index in range(min(len(one), len(other)), 0, -1):
         if one[index - 1].term == other[index - 1].term:
             return one[:index] == other[:index]

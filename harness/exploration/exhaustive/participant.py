@@ -50,7 +50,7 @@ from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
 
 MOMENT: Final = Nanos(MS)
-"""The time between two events of a node: enough to give up requests, and for nothing else."""
+"""The time between a node's events: long enough for requests, not elections, to time out."""
 SILENCE: Final = Nanos(10_000_000 * MS)
 """The time after which a node has forgotten whom it heard, and is bound by no promise."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
@@ -110,7 +110,7 @@ class Participant:
         self._now = Nanos(0)
         self._wake: Callable[[], None] = lambda: None
         self._log = rest.log
-        if rest.leads or rest.stands:  # It begins as what it was before its election.
+        if rest.leads or rest.stands:  # Start from the state before its election.
             self._log = tuple([slot for slot in rest.log if slot.term < rest.term])
             self._disk = disk_of(node, rest.term - 1, self._log, voted=False)
         else:
@@ -203,8 +203,8 @@ class Participant:
     def broken_rule(self, *, crashes: bool) -> str:
         """Return the first rule that the node broke by itself, or "".
 
-        With ``crashes``, it also breaks a rule if its disk would return something else than was
-        written.
+        With ``crashes``, it also breaks a rule if its disk would return something other than what
+        was written.
         """
         if crashes and self._storage is not None:
             held = self._storage.load()
@@ -213,7 +213,7 @@ class Participant:
         return self._broken
 
     def _rise_again(self, rest: Rest) -> None:
-        """Let it campaign once more and, if it led, be elected, write and hear the same."""
+        """Rebuild a candidate or leader by replaying its campaign, writes and received reports."""
         nodes = len(self._kind.configs)
         voters = [peer for peer in range(nodes) if peer != self.node][: nodes // 2]
         self.time_out()
@@ -234,7 +234,7 @@ class Participant:
         name, life, term = name_of(peer), Incarnation(1), Term(report.term)
         record = GossipRecord(name, life, counter, term, None, report.last, ORIGIN, None, ())
         digest = Digest(name, life, counter, counter)
-        request = RequestId(2**62)  # It is later than all that was asked, so it answers anything.
+        request = RequestId(2**62)  # Higher than any real ID, so it answers any request.
         target = name_of(self.node)
         self.receive(Message(name, target, request, term, (record,), body, (digest,), hears=True))
 

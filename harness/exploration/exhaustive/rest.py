@@ -20,17 +20,17 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.names import NodeId
 
 Number: TypeAlias = int
-"""The number of a node: that of n0 is 0."""
+"""The number of a node: 0 for n0, 1 for n1, and so on."""
 
 LIFE: Final = Incarnation(2)
-"""The life before the next of every node at rest. Leaders have heard only of earlier ones."""
+"""The incarnation on the disk of every node at rest. Leaders have heard only of earlier ones."""
 
 
 class Slot(NamedTuple):
     """A slot of a log: the term of its entry, and whether a client asked for the entry.
 
-    Only one node writes in a term, and it never writes a slot twice. So a slot and its index tell
-    which entry it is.
+    Only one node writes in a term, and it never writes a slot twice. So a slot and its index
+    identify the entry.
     """
 
     term: int
@@ -53,8 +53,8 @@ class Report(NamedTuple):
 class Rest(NamedTuple):
     """A node between two conversations: what its disk holds and, if it leads, what it has heard.
 
-    ``voted`` says that it gave its vote in ``term``. To whom does not matter: a node that asked for
-    it then will never ask for it again.
+    ``voted`` says that it gave its vote in ``term``. The recipient does not matter, because no
+    candidate asks twice in one term.
 
     ``stands`` says that it is a candidate, whose requests for votes are still under way.
 
@@ -90,7 +90,7 @@ def disk_of(node: Number, term: int, log: Log, *, voted: bool) -> DurableState:
 
 
 def request_for(term: int, index: int) -> tuple[Session, tuple[Put]]:
-    """Return the session and the command of the request whose entry comes to that position."""
+    """Return the session and the command of the request whose entry has this term and index."""
     return Session(ClientId(f"c{term}.{index}"), 1), (Put("x", f"{term}.{index}"),)
 
 

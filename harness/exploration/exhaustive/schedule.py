@@ -1,7 +1,7 @@
-"""Schedules as texts, and their replay with nodes that live on from step to step.
+"""Write and parse schedules, and replay them on nodes that persist from step to step.
 
-The search builds its nodes anew for every conversation. Here they are those of directed schedules,
-which the checkers of traces and of answers judge. So what the search finds is confirmed by code
+The search builds new nodes for every conversation. A replay uses the nodes of directed schedules
+instead, and their traces and answers are checked. So what the search finds is confirmed by code
 that the search does not use.
 """
 
@@ -62,7 +62,7 @@ def _parsed_step(text: str, nodes: int) -> Conversation:
     match = _STEP.fullmatch(text)
     if match is None or match[1] not in _OPENINGS:
         known = ", ".join(_OPENINGS)
-        raise BadInput(f"{text!r} is no step such as 'call n0 n2 5 -2'; it begins with {known}")
+        raise BadInput(f"{text!r} is not a step like 'call n0 n2 5 -2'; start with one of {known}")
     members = tuple(map(number_of, match[2].split()))
     if max(members) >= nodes or len(set(members)) < len(members):
         raise BadInput(f"{text!r} should name different nodes from n0 to n{nodes - 1}")
@@ -134,7 +134,7 @@ class Stage(JudgedWorld):
         self._lines, self._heading, self.in_flight = [], "", in_flight
 
     def _restart(self, members: Sequence[Actor]) -> None:
-        """Restart those that do not lead, and let pass what they may have promised."""
+        """Restart the members that do not lead, and advance their clocks past any promises."""
         for member in members:
             if member.host is not None and member.host.node.status.role != Role.LEADER.value:
                 member.crash()
@@ -194,7 +194,7 @@ class Stage(JudgedWorld):
         )
 
     def _judge_state(self) -> None:
-        """Note what the state of the cluster breaks, which traces may show only later."""
+        """Record any invariant that the current state breaks; traces may show it only later."""
         members = []
         for actor in self.actors.values():
             status = None if actor.host is None else actor.host.node.status

@@ -27,7 +27,7 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Rest
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 STATES_PER_LOOK: Final = 50
-"""How many states are left between two looks at the budget."""
+"""How many states are expanded between two checks of the budget."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,7 +49,7 @@ class Scope:
 
 
 State: TypeAlias = tuple[int, ...]
-"""The numbers of a cluster's members, ascending, and that of the longest log ever committed."""
+"""The sorted IDs of the members' states, followed by the ID of the longest log ever committed."""
 
 
 class Step(NamedTuple):
@@ -63,13 +63,13 @@ class Step(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explored:
-    """How far a search came.
+    """The progress or result of a search.
 
     Attributes:
         states: How many different states it saw.
         conversations: How many different conversations were held.
         steps: It saw every schedule with at most this many steps.
-        complete: Whether longer ones lead to no other state.
+        complete: Whether the search is exhaustive: longer schedules reach no new state.
         broken: The rule that it found broken, or "".
         schedule: A shortest schedule that breaks it.
     """
@@ -98,8 +98,8 @@ class Search:
     def run(self, is_over: Callable[[int], bool], tell: Callable[[Explored], None]) -> Explored:
         """Search until nothing new can be reached, or a rule is broken.
 
-        ``is_over`` is given the number of states, and may end the search. ``tell`` hears how far
-        it is after every step.
+        ``is_over`` is given the number of states, and may end the search. ``tell`` is called with
+        the progress after every step.
         """
         frontier, steps = list(self.before), 0
         while frontier:
@@ -146,7 +146,7 @@ class Search:
     def _way_to(self, state: State, last: State, broken: str) -> tuple[Conversation, ...]:
         """Return a schedule that leads to ``state`` and from there to ``last``.
 
-        States have no names of nodes, so the steps are taken again with nodes that keep theirs.
+        States do not record node names, so the steps are replayed with named nodes.
         The last step breaks the rule ``broken``, and none before it breaks any.
         """
         way = [(last, broken)]
@@ -170,9 +170,9 @@ class Search:
     # --- steps -----------------------------------------------------------------
 
     def _steps(self, members: Sequence[Member], committed: Log) -> Iterator[Step]:
-        """Yield everything that one conversation can make of a cluster.
+        """Yield every step that the cluster can take in one conversation.
 
-        Of groups whose members are alike, only one converses.
+        If several groups have members in identical states, only one group is tried.
         """
         known = set()
         for opening, group in self._groups(members, committed):
@@ -192,9 +192,9 @@ class Search:
     def _groups(
         self, members: Sequence[Member], committed: Log
     ) -> Iterator[tuple[Opening, tuple[Number, ...]]]:
-        """Yield who may converse, and how it may begin.
+        """Yield each possible opening with each group of nodes that can take part.
 
-        An election or a read takes a majority, and so many converse then. Otherwise two do.
+        An election or a read involves a majority of the nodes, and a heartbeat involves two.
         """
         scope = self._scope
         requested = {
@@ -230,5 +230,5 @@ class Search:
 
 
 def _lacks(read: Log, committed: Log) -> bool:
-    """Return whether a client read a state without a committed entry of a client."""
+    """Return whether a read missed a committed write of a client."""
     return any(slot.requested for slot in committed[len(read) :])

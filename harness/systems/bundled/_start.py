@@ -19,7 +19,7 @@ class Client:
 
     def call(self, call: Call) -> Outcome:
         # Ok(...) has the values that were read.  Return Failed("why") only if the call certainly
-        # took no effect.  Raise any exception if you do not know: Hearsay then reckons with both.
+        # took no effect.  Raise any exception if you do not know: Hearsay then allows for both.
         match call:
             case Read(key=key):
                 return Ok((self.ask("get", key),))  # None if there is no such key.
@@ -47,7 +47,7 @@ class Client:
 
 
 class MySystem(System):
-    # What is it meant to keep?  "linearizable", "sequential", "snapshot-isolation" ...
+    # What does it guarantee?  "linearizable", "sequential", "snapshot-isolation" ...
     promises = "linearizable"
 
     # A line in a node's log that matches one of these fails the run.

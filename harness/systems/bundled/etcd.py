@@ -1,7 +1,7 @@
 """etcd: a cluster that keeps small values, and promises linearizability.
 
 Any number of nodes, and no driver; workloads with reads, writes, transactions, locks and watches.
-With reads=serializable nodes answer reads from what they have (try --option clients=roaming).  With
+With reads=serializable nodes answer reads from local state (try --option clients=roaming).  With
 lease=2 a lock ends after two seconds, whatever its owner does (try --option hold-ms=5000).
 """
 
@@ -82,7 +82,7 @@ class Client:
         return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
-        """Return what the node has below `log` from revision `start` on: revision, value ..."""
+        """Return the node's events under `log` from revision `start` on: revision, value ..."""
         keys = {"key": encoded(f"{log}/0"), "range_end": encoded(f"{log}/9")}
         held = self.ask("kv/range", {**keys, "serializable": True}).get("kvs", ())
         newest = max((int(each["mod_revision"]) for each in held), default=0)

@@ -31,7 +31,7 @@ class Client(etcd.Client):
         return outcome
 
     def ask(self, method: str, question: Any) -> dict[str, Any]:
-        if method == "kv/txn":  # This would write only if nothing that was read has changed.
+        if method == "kv/txn":  # Replace the usual check for conflicts, to rely on the lock.
             sleep(WORK_S)
             is_held = {"key": self.lock, "target": "VERSION", "version": 1}
             question["compare"] = [is_held] if self.is_fenced else []

@@ -113,7 +113,7 @@ def written(step: Any) -> tuple[str, int, Any]:
 
 
 class Maelstrom(System):
-    refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors leave open what happened.
+    refusals = (1, 10, 11, 12, 14, 20, 21, 22, 30)  # Other errors are indeterminate.
     messages_are_lines = True
     bin: str = ""
 
@@ -144,7 +144,7 @@ class Maelstrom(System):
     def teardown(self, nodes: Sequence[Node]) -> None:
         del nodes
         self.network.close()
-        del self.network  # The next run has another.
+        del self.network  # The next run creates a new network.
 
 
 system = Maelstrom()

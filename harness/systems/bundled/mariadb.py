@@ -69,7 +69,7 @@ class Client:
 
 class MariaDB(System):
     user = "mysql"  # It refuses to run as root.
-    refusals = (1020, 1205, 1213)  # Changed records, late locks and deadlocks: all rolled back.
+    refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
 
     @property

@@ -49,7 +49,7 @@ def connected(address: str, isolation: str = "read-committed") -> Any:
 class Client:
     def __init__(self, node: Node, primary: str, isolation: str, reads: str) -> None:
         self.writing = self.reading = self.connection = connected(primary, isolation)
-        if reads == "replica":  # A replica knows no serializable transactions.
+        if reads == "replica":  # Replicas do not support serializable transactions.
             own = isolation.replace("serializable", "repeatable-read")
             self.reading = connected(f"{node.host}:{node.port()}", own)
 
@@ -108,7 +108,7 @@ class Postgres(System):
         data = node.directory / "data"
         server = [find_program("postgres", package="postgresql"), "-D", str(data)]
         server += ["-p", str(node.port()), "-h", "127.0.0.1", "-k", ""]
-        # A replica that was cut off asks for what it lacks at once, and the primary has it still.
+        # Keep enough WAL for a replica that was cut off, and let the replica retry quickly.
         server += ["-c", "wal_keep_size=1GB", "-c", "wal_retrieve_retry_interval=100ms"]
         # After a crash, sync the file system at once, and not a thousand files one by one.
         server += ["-c", "recovery_init_sync_method=syncfs"]

@@ -3,7 +3,7 @@
     hearsay run --system postgres_failover --nodes 2 --workload append --faults partition
 
 The primary may live on and confirm transactions that the replica never gets: they are lost.  With
-synchronous=yes it waits for the replica with each of them, and nothing is lost.  There is one
+synchronous=yes every commit waits for the replica, and nothing is lost.  There is one
 failover in a run, as nobody makes a new replica.
 """
 
@@ -67,7 +67,7 @@ class PostgresWithFailover(postgres.Postgres):
         self.ended.set()
         if self.watcher.is_alive():
             self.watcher.join()
-        self.has_failed_over = False  # The next run begins anew.
+        self.has_failed_over = False  # The next run starts with the original primary.
 
 
 system = PostgresWithFailover()

@@ -1,10 +1,10 @@
-"""Redis with Sentinel: copies follow a master later, so that a new master has lost writes.
+"""Redis with Sentinel: replicas lag behind the master, so a failover can lose writes.
 
     hearsay run --system redis --workload set-full --faults partition
 
 Three nodes or more, each a Redis and a Sentinel; workloads with reads, writes, appends and
 additions.  Replicas refuse all calls, so that clients see masters only.  With copies=1 a master
-takes a write only while another node follows it, which loses fewer.
+takes a write only while another node follows it, so fewer writes are lost.
 """
 
 from collections.abc import Sequence

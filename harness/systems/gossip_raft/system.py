@@ -57,8 +57,8 @@ READMISSION_TIMEOUT_S: Final = 15.0
 class LiveSystem(Proxied, Troubled):
     """A gossip-Raft cluster of processes on loopback; it supports every fault of ``control``.
 
-    Use it as an asynchronous context: it is entered when every node serves, and left when no
-    process is left.
+    Use it as an asynchronous context: entering waits until every node serves, and leaving waits
+    until all processes have ended.
     """
 
     def __init__(
@@ -158,7 +158,7 @@ class LiveSystem(Proxied, Troubled):
         try:
             started = await self._processes.nodes[node].start(rebuild=node in self._hurt)
         except ProcessFailed as failure:
-            # The harness killed the node, but a failure to start again is the node's own.
+            # The harness killed the node, but a failure to restart is the node's fault.
             if self.on_death is not None:
                 problem, *lines = str(failure).splitlines()
                 self.on_death(node, f"did not start again: {problem}", tuple(lines))

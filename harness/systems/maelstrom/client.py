@@ -22,8 +22,10 @@ ERRORS: Final = {
     22: "precondition-failed",
     30: "txn-conflict",
 }
-"""The names of Maelstrom's errors by their codes.  After 0 and 13 a request may have had an effect,
-and after errors that are not listed."""
+"""The names of Maelstrom's errors by their codes.
+
+After error 0, 13 or any unlisted error, the request may still have taken effect.
+"""
 
 _NUMBERS: Final = count(1)
 

@@ -1,10 +1,9 @@
-"""Run a node that reads its messages from stdin and writes them to stdout, and carry them.
+"""Run a node that reads its messages from stdin and writes them to stdout, and relay them.
 
     python -m hearsay.harness.systems.maelstrom.host --plan JSON
 
 This process listens on the node's port, in the node's place.  It sends each message over TCP, to
-where the harness has a proxy for that link, so a node can be parted from others like any other
-server:
+the harness's proxy for that link, so the node can be partitioned like any other server:
 
     n0 -> stdout -> host of n0 ~~ proxy of n0 to n1 ~~> host of n1 -> stdin -> n1
 
@@ -28,7 +27,7 @@ import msgspec
 LINE_MAX: Final = 1 << 26
 """The longest message, in bytes."""
 UNSENT_MAX: Final = 1 << 26
-"""How many bytes may wait for one receiver; what comes then is lost."""
+"""How many bytes may wait for one receiver; further messages are dropped."""
 GREETING_MAX_S: Final = 10.0
 """How long a node may take to answer one of its first messages."""
 HARNESS: Final = "hearsay"
@@ -59,7 +58,7 @@ class NodeFailed(Exception):
 
 
 class Way:
-    """The way to one receiver.  It is opened when it is needed, and again after it broke."""
+    """The connection to one receiver.  It is opened on demand, and reopened after it breaks."""
 
     def __init__(self, address: str, hear: Callable[[bytes], Awaitable[None]]) -> None:
         """Remember where the receiver is; ``hear`` is given the messages that it sends back."""
@@ -91,7 +90,7 @@ class Way:
 
 
 class Host:
-    """A running node, and the ways to everybody who can hear it."""
+    """A running node, and its connections to other nodes, services and clients."""
 
     def __init__(self, plan: Plan, process: asyncio.subprocess.Process) -> None:
         self._plan = plan
@@ -132,7 +131,7 @@ class Host:
         writer.close()
 
     async def carry(self) -> None:
-        """Pass on what the node says, until it ends; raise ``NodeFailed`` if that is no message."""
+        """Pass on the node's messages until it ends; raise ``NodeFailed`` at a malformed line."""
         assert self._process.stdout is not None
         while line := await self._process.stdout.readline():
             try:
@@ -151,7 +150,7 @@ class Host:
 
 
 def pass_on(line: bytes, writer: asyncio.StreamWriter) -> None:
-    """Send ``line``, unless the receiver is so far behind that it is lost."""
+    """Send ``line``, or drop it if the receiver is too far behind."""
     if writer.transport.get_write_buffer_size() < UNSENT_MAX:
         writer.write(line)
 

@@ -72,7 +72,7 @@ class Linearizable:
 class Sequential:
     """The service ``seq-kv``: reads may see the past, but no client goes back in time.
 
-    Writes are made on the latest state, and take their client there.
+    A write applies to the latest state, and its client never sees an older state afterwards.
     """
 
     def __init__(self, rng: random.Random) -> None:

@@ -1,4 +1,4 @@
-"""Make calls through a user's clients; whatever these do becomes an outcome."""
+"""Make calls through a user's clients, and turn every result or error into an outcome."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 CLOSE_MAX_S: Final = 2.0
 
 _NOT_TEXTS: Final = (bytes, bytearray, Decimal)
-"""Types that drivers return and that would become texts in the journal."""
+"""Types that drivers return and that would become strings in the journal."""
 
 
 class GuardedClient:
@@ -60,11 +60,12 @@ class GuardedClient:
                 outcome = Failed(error.said)
                 await self._disconnect()  # Nothing may be left of a transaction that was half done.
             else:
-                # Errors of the system go without the line of code, so that calls that broke off for
-                # the same reason are counted together.
+                # Omit the line of code for errors of the system, so that calls that failed for the
+                # same reason are counted together.
                 outcome = Indeterminate(str(error) if error.is_mistake else error.said)
                 mistake = str(error) if error.is_mistake else None
-        # A call that timed out was cancelled and does not get here: it tells nothing of the client.
+        # A call that timed out was cancelled and does not get here: it says nothing about the
+        # client.
         self._system.ended(outcome, mistake)
         return outcome
 
@@ -154,12 +155,12 @@ class RoutedClient:
 
 
 def _outcome_in(answer: object, call: Call) -> Outcome:
-    """Return the outcome that a client answered to ``call``; raise ``TypeError`` if it is none."""
+    """Return a client's answer to ``call`` as an outcome; raise ``TypeError`` if it is invalid."""
     try:
         # Take it apart as the journal does: lists become tuples, and wrong types are found.
         plain = msgspec.to_builtins(answer, builtin_types=_NOT_TEXTS)
         outcome: Outcome = msgspec.convert(plain, Outcome)
-    except Exception as error:  # Whatever the client returned, it is no outcome.
+    except Exception as error:  # Whatever the client returned, it is not an outcome.
         problem = f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...): {error}"
         raise TypeError(problem) from error
     if not isinstance(outcome, Ok):
@@ -171,5 +172,7 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
             is_text = isinstance(scalar, str) and scalar.isdecimal()
             if is_text or (isinstance(scalar, float) and scalar.is_integer()):
                 # Calls write integers only, so this would seem to be a value from nowhere.
-                raise TypeError(f"{answer!r} has no integer: return int({scalar!r})")
+                raise TypeError(
+                    f"{answer!r} has a number of the wrong type: return int({scalar!r})"
+                )
     return outcome

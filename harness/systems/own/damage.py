@@ -23,7 +23,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 REFUSAL_MAX_S: Final = 10.0
 """How long a node may take to be ready with damaged files; after that it has refused to start."""
 STEADY_S: Final = 1.0
-"""How long a node must run on before it counts as started: some listen first, and read then."""
+"""How long a node must stay up to count as started: some listen before they read their files."""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 
@@ -46,11 +46,11 @@ class Damaged:
 
         Args:
             nodes: All nodes.
-            directory: Has a directory for each of them.
+            directory: Contains a directory for each node.
             patterns: Globs that name the files of a node.
             rng: Draws what is damaged.
             recorder: The library that records what nodes sync, and fills their disks; without it,
-                none can lose its power or have a full disk.
+                no node can lose power or have a full disk.
         """
         self._files: Final = {node: NamedFiles(directory / node, patterns) for node in nodes}
         self._damage_rng: Final = rng
@@ -60,7 +60,7 @@ class Damaged:
         self._refusals: dict[str, str] = {}
         """Nodes that may end because of their disks, and why they have ended, if they did."""
         self._took: dict[NodeId, str] = {}
-        """How nodes took the damage to their files, in words."""
+        """How nodes reacted to the damage to their files, in words."""
 
     @abstractmethod
     async def kill(self, node: NodeId) -> None: ...
@@ -70,7 +70,7 @@ class Damaged:
 
     @abstractmethod
     async def _launch(self, node: NodeId) -> None:
-        """Start ``node`` and lead its links to it; raise ``ProcessFailed`` if it does not start."""
+        """Start ``node`` and point its proxies at it; raise ``ProcessFailed`` on failure."""
 
     @abstractmethod
     async def _unready(self, node: NodeId) -> str | None:
@@ -82,7 +82,7 @@ class Damaged:
     def _preloading(self, node: NodeId, directory: Path) -> Mapping[str, str]:
         """Return the environment variables that preload our library into the processes of ``node``.
 
-        What its files contain already counts as synced.
+        The current contents of its files count as synced.
         """
         if self._recorder is None:
             return {}
@@ -140,8 +140,8 @@ class Damaged:
     async def _start_or_mend(self, node: NodeId) -> bool:
         """Start a node whose files are damaged, and return whether it serves.
 
-        A node that refuses is right.  So that is no death, and the damage is undone: the node can
-        take part in the rest of the run with all that it ever had.
+        Refusing to start is correct, so it does not count as a death.  The damage is then undone,
+        so that the node can take part in the rest of the run with all its data.
         """
         if (refusal := await self._refusal(node)) is None:
             self._took[node] = f"{node} started with the damage"
@@ -153,7 +153,7 @@ class Damaged:
         return False
 
     async def _refusal(self, node: NodeId) -> str | None:
-        """Start ``node``.  Return why it does not serve, and end it; return ``None`` if it does."""
+        """Start ``node``.  If it does not serve, kill it and return why; else return ``None``."""
         self._refusals[node] = ""
         try:
             await self._launch(node)
@@ -173,7 +173,7 @@ class Damaged:
         return ended or problem
 
     def _lacks_room(self, node: NodeId) -> bool:
-        """Return whether ``node`` has met its full disk, so that it may end or refuse to start."""
+        """Return whether a full disk has failed a call of ``node``, which excuses a crash."""
         return node in self._disks and self._disks[node].refused > 0
 
     def _has_refused(self, death: Death) -> bool:

@@ -1,4 +1,4 @@
-"""Tell from a program's ELF file whether a preloaded library can change what it sees."""
+"""Determine from a program's ELF file whether a preloaded library can affect the program."""
 
 from __future__ import annotations
 

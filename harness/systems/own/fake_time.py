@@ -1,7 +1,7 @@
 """Make the clocks of a user's nodes wrong with libfaketime, where it is installed.
 
 The library is preloaded into every process of a node.  It keeps reading a file that says how wrong
-the clocks are.  That applies to all of them, so even a monotonic clock may go back.  A rate counts
+the clocks are.  This affects every clock, so even a monotonic clock may go back.  A rate counts
 from the start of the process: if it is imposed later, the clock also jumps.
 """
 

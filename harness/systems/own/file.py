@@ -38,7 +38,7 @@ _MEANS: Final[Mapping[type, tuple[str, ...]]] = {
     Pausable: ("pause", "resume"),
     Partitionable: (),
 }
-"""What nodes can suffer that Hearsay does not run, and the methods of ``System`` that it takes."""
+"""The capabilities of nodes that run elsewhere, each with the ``System`` methods it needs."""
 
 
 def prepare(

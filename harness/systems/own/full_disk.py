@@ -13,7 +13,7 @@ class FullDisk:
     """The disk of one node.  While it is full, no file below ``directory`` can become longer."""
 
     def __init__(self, directory: Path, file: Path) -> None:
-        """Leave room on the disk; ``file`` will exist while there is none."""
+        """Start with free space on the disk; ``file`` exists only while the disk is full."""
         self._file = file
         self._held = 0
         self.environment: Final[Mapping[str, str]] = {
@@ -36,7 +36,7 @@ class FullDisk:
         self._file.chmod(0o666)  # Any user may run the node.
 
     def free(self) -> Evidence:
-        """Undo one ``fill``, and return whether it made a call fail.  Do nothing if none holds."""
+        """Undo one ``fill``, if any, and return evidence of whether it made a call fail."""
         if not self._held:
             return Evidence()
         refused = self.refused

@@ -130,10 +130,10 @@ class GuardedSystem:
             raise ProcessFailed(f"{node.name}: {method.__name__}(): {error}") from error
 
     async def connect(self, node: Node, thread: UserThread) -> Client:
-        """Return a new client of the user's; if it is a plain one, it belongs to ``thread``.
+        """Connect a new client with the user's code, in ``thread`` unless that code is async.
 
         Raises:
-            Raised: ``System.connect`` raised, or returned something that is no client.
+            Raised: ``System.connect`` raised, or returned something that is not a client.
         """
         method: Callable[..., Any] = self.system.connect
         where = (node.host, node.port()) if self._is_earlier else (node,)
@@ -189,7 +189,7 @@ class GuardedSystem:
     ) -> Any:
         """Run a function of the user's, async or plain, and return its result.
 
-        A plain one runs in ``thread``, or in one of its own.
+        A plain function runs in ``thread``, or in a new thread if none is given.
 
         Raises:
             Raised: The function raised any exception.
@@ -229,7 +229,7 @@ class GuardedSystem:
             raise Raised(late, defined_at(function)) from error
 
     async def _must(self, method: Callable[..., Any], given: object, *, seconds: float) -> Any:
-        """Run a method without which there is no run; raise ``UserCodeFailed`` if it fails."""
+        """Run a method that the run depends on; raise ``UserCodeFailed`` if it fails."""
         try:
             return await self._within(seconds, method, given)
         except Raised as error:
@@ -259,7 +259,7 @@ class GuardedSystem:
         return addresses_of(nodes) if self._is_earlier else nodes
 
     def _text_or_none(self, method: str, answer: object) -> str | None:
-        """Return an answer that is a text or ``None``; blame the method for any other."""
+        """Return ``answer`` if it is a string or ``None``; otherwise blame the user's method."""
         if answer is None or isinstance(answer, str):
             return answer
         self.blame(f"{method}() returned {answer!r}, neither a string nor None")

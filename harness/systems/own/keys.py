@@ -1,4 +1,4 @@
-"""Give the keys of a run a prefix, so that two runs on one database do not meet."""
+"""Give the keys of a run a prefix, so that two runs on one database do not interfere."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ from hearsay.system_under_test.processes.owner import read_as_owner
 POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
-"""How often to look for survivors.  A process that waits for a broken disk cannot be killed."""
+"""How many times to look for survivors.  A process stuck on a broken disk cannot be killed."""
 
 MARK: Final = "HEARSAY_NODE"
 """The environment variable by which the guard recognizes the processes of a node.
@@ -97,7 +97,7 @@ def _leave_guard(program: int, harness: int, listens: str) -> None:
 def _guard(program: int, harness: int, address: tuple[str, int]) -> None:
     try:
         # A program that changes its user no longer gets a signal when its parent ends.  These
-        # descriptors tell the guard of both ends in any case.
+        # descriptors always notify the guard when the program or the harness ends.
         program_end, harness_end = os.pidfd_open(program), os.pidfd_open(harness)
     except ProcessLookupError:
         _kill(program)

@@ -45,7 +45,7 @@ class LogWatch:
         self._new_lines(node, self._logs[node])
 
     def look(self, later: Collection[str] = ()) -> Iterator[Alarm]:
-        """Yield an alarm for each new line that matches; leave nodes out that are for ``later``."""
+        """Yield an alarm for each new line that matches; postpone the nodes in ``later``."""
         logs = ((node, log) for node, log in self._logs.items() if node not in later)
         for node, log in logs if self._patterns else ():
             for line in self._new_lines(node, log):

@@ -20,19 +20,19 @@ from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.gossip_raft.runtime.faults.damage import flip
 
 OUTPUT: Final = "server.log"
-"""The file with what a node prints, in its directory."""
+"""The file in a node's directory that receives the node's output."""
 BLOCK: Final = 1 << 16
 SPARED: Final = 1 << 14
 """Flip no bit that is nearer to the end of a file than this, in bytes."""
 TORN_MAX: Final = 4
-"""The largest part of a record that an unfinished write leaves, in bytes: surely no whole one."""
+"""The most bytes that a torn write leaves: too few to be a whole record."""
 AHEAD_MIN: Final = 4096
-"""So many zeros at the end of a file mean that its space was allocated ahead."""
+"""This many zeros at the end of a file mean that its space was preallocated."""
 
 
 @dataclass(frozen=True, slots=True)
 class Flipped:
-    """A bit that was flipped; the byte at ``offset`` has been ``damaged`` since."""
+    """A bit that was flipped; ``damaged`` is the new value of the byte at ``offset``."""
 
     path: Path
     offset: int
@@ -41,7 +41,7 @@ class Flipped:
 
 
 class NamedFiles:
-    """The files of one node that hold what it must not lose."""
+    """The files of one node that hold its durable data."""
 
     def __init__(self, directory: Path, patterns: Sequence[str]) -> None:
         """Remember where the files are; ``patterns`` are globs below ``directory``."""
@@ -60,7 +60,7 @@ class NamedFiles:
         return bool(self._flipped)
 
     def flip_bit(self, rng: random.Random) -> Evidence:
-        """Flip one bit, chosen at random, of what the node has written since the run began.
+        """Flip one random bit in the data that the node has written since the run began.
 
         Damage near the end could pass for an unfinished write, which a node may rightly cut off.
         Space that was allocated ahead and never written is not damaged either: nobody would read
@@ -79,8 +79,8 @@ class NamedFiles:
     def tear(self, rng: random.Random) -> Evidence:
         """Append a part of a record to the file that was written last, as a crash may leave it.
 
-        These are the first bytes that the node has written there since the run began, because a
-        record begins with them.
+        The appended bytes are a copy of the first bytes that the node wrote to the file in this
+        run, because those are known to start a record.
         """
         found = self.found()
         if not found:
@@ -99,7 +99,7 @@ class NamedFiles:
         return Evidence(f"left {len(part)} bytes of an unfinished write at the end of {name}", True)
 
     def lose_unsynced(self, syncs: SyncLog, rng: random.Random, *, torn: bool) -> Evidence:
-        """Cut off what the files have gained since they were synced; keep a part if ``torn``.
+        """Cut off the data appended since each file's last sync; keep part of it if ``torn``.
 
         What was overwritten in place stays as it is: nobody knows what was there before.
         """
@@ -154,7 +154,7 @@ class NamedFiles:
 
 
 def _size(path: Path) -> int:
-    """Return the size of a file; 0 if it is gone, as a running node may remove it, or is none."""
+    """Return the size of a file; 0 if it is not a regular file, or the node has removed it."""
     try:
         known = path.stat()
     except FileNotFoundError:

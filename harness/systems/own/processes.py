@@ -48,7 +48,7 @@ from hearsay.workloads.client_options import Contact
 LAUNCHER: Final = "hearsay.harness.systems.own.launcher"
 POLL_INTERVAL_S: Final = 0.1
 LOOK_INTERVAL_S: Final = 0.25
-"""How often to look who leads, and what the nodes have logged."""
+"""How often to check which node leads, and what the nodes have logged."""
 
 CONNECT_MAX_S: Final = 2.0
 SILENCE_MAX_S: Final = 5.0
@@ -58,7 +58,7 @@ READY_MAX_S: Final = 60.0
 """How long a node may take from accepting connections to being ready."""
 
 RECOVERY_MAX_S: Final = 10.0
-"""How long a fault lasts at most until a single node that was started again is ready."""
+"""How long to wait for the node of a one-node system to be ready after a restart."""
 
 CLASH: Final = "libfaketime: Cannot recover"
 """What libfaketime prints if a program asks for the time too early, as jemalloc does."""
@@ -81,7 +81,7 @@ class ForeignSystem(Proxied, Damaged):
         """Reserve ports and make proxies, without starting anything.
 
         Args:
-            system: What the user has written.
+            system: The user's description of the system.
             nodes: The number of nodes.
             directory: Gets one directory for each node.
             rng: Draws the delays of links, and what is damaged.
@@ -226,10 +226,10 @@ class ForeignSystem(Proxied, Damaged):
             await pause(POLL_INTERVAL_S)
 
     async def start(self, *nodes: NodeId) -> None:
-        """Start the nodes that do not run.  During the run, wait until a single node is ready.
+        """Start the nodes that are down.  If a one-node system restarts, wait until it is ready.
 
         Otherwise the next fault might hit a system that does not serve yet, and test nothing.
-        Several nodes may have to wait for each other, as long as another fault holds.
+        Larger systems are not awaited: another fault may keep their nodes from becoming ready.
 
         Raises:
             ProcessFailed: A node does not start.
@@ -257,7 +257,7 @@ class ForeignSystem(Proxied, Damaged):
         if self._files[node].damaged and not member.running:
             if await self._start_or_mend(node):
                 return
-            self._logs.skip(node)  # It may say there why it refuses.
+            self._logs.skip(node)  # Logging why it refused to start is no cause for alarm.
         try:
             await self._launch(node)
         except ProcessFailed as failure:
@@ -346,11 +346,11 @@ class ForeignSystem(Proxied, Damaged):
             return problem
         try:
             return await self.theirs.unready(self._members[node].node)
-        except UserCodeFailed as error:  # A mistake is blamed, too.  A node may also never answer.
+        except UserCodeFailed as error:  # ready() timed out, or has a bug that was reported.
             return str(error)
 
     async def _unconnected(self, node: NodeId) -> str | None:
-        """Return why nobody can connect to the first port of ``node``, past all proxies."""
+        """Return why a direct connection to the first port of ``node`` fails, or ``None``."""
         at = self._members[node].node
         try:
             async with asyncio.timeout(CONNECT_MAX_S):
@@ -380,7 +380,7 @@ class ForeignSystem(Proxied, Damaged):
         self._report_alarms()
 
     def _report_alarms(self) -> None:
-        if self.on_alarm is not None:  # Before the run begins, nobody could write it down.
+        if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
             for alarm in self._logs.look(later=self._refusals):
                 self.on_alarm(alarm.node, alarm.line, alarm.pattern)
 
@@ -388,7 +388,7 @@ class ForeignSystem(Proxied, Damaged):
 
     @property
     def _direct(self) -> tuple[Node, ...]:
-        """Return all nodes with the ports on which they listen, past all proxies."""
+        """Return all nodes with the ports on which they listen, bypassing the proxies."""
         return tuple(self._members[node].node for node in self.nodes)
 
     def _seen(self, node: NodeId) -> Node:
@@ -456,7 +456,7 @@ class ForeignSystem(Proxied, Damaged):
         return self._preloading(NodeId(node.name), node.directory)
 
     def _first_processes(self) -> Mapping[str, int]:
-        """Return the process number of each node that we run, and that runs."""
+        """Return the process ID of each running node that Hearsay started."""
         return {
             name: member.process.pid
             for name, member in self._members.items()
@@ -471,7 +471,7 @@ class ForeignSystem(Proxied, Damaged):
 
 
 def _hand_over(directory: Path, user: str) -> None:
-    """Make ``directory`` the property of ``user``.
+    """Make ``user`` the owner of ``directory``.
 
     Raises:
         BadInput: There is no such user, or the user may not enter a directory above it.

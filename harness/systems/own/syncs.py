@@ -1,6 +1,6 @@
 """Build the library that is preloaded into nodes, and learn from it what they have synced.
 
-``record_syncs.c`` tells what they sync; ``fill_disk.c`` serves ``FullDisk``.
+``record_syncs.c`` records what they sync; ``fill_disk.c`` serves ``FullDisk``.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class SyncLog:
     def sizes(self) -> Mapping[Inode, frozenset[int]] | None:
         """Return the sizes at which each file was synced.
 
-        Return ``None`` if the node also syncs in ways of which the library learns too little.
+        Return ``None`` if the node also syncs in ways that the library cannot track.
         """
         found = defaultdict(set)
         for device, inode, size in _RECORD.iter_unpack(self._file.read_bytes()):

@@ -36,14 +36,14 @@ MISTAKES: Final = (
 )
 """Errors that mean that the code is wrong, whatever the system answers.
 
-So does all that is no ``Exception``, such as ``SystemExit``.
+Errors that do not derive from ``Exception``, such as ``SystemExit``, count as well.
 """
 
 _NOT_THEIRS: Final = (
     str(Path(__file__).parents[3]),
     *(str(Path(sysconfig.get_path(name)).resolve()) for name in ("stdlib", "purelib", "platlib")),
 )
-"""Where files are that the user did not write: Hearsay, Python and installed packages."""
+"""Directories of code that the user did not write: Hearsay, Python and installed packages."""
 
 BUNDLED: Final = Path(__file__).parents[1] / "bundled"
 """The systems that come with Hearsay: their code counts as the user's."""
@@ -102,7 +102,7 @@ def in_time(function: Callable[..., Answer], *arguments: object, seconds: float)
 class UserThread:
     """A thread for functions that may block, one after the other: the calls of a plain client.
 
-    It begins with the first function.
+    The thread starts when the first function is submitted.
     """
 
     def __init__(self) -> None:
@@ -142,7 +142,7 @@ class UserThread:
         return answer.value
 
     def close(self) -> None:
-        """Let the thread end after what it was given."""
+        """Let the thread end once its queued functions have run."""
         self._work.put(None)
 
     def _serve(self) -> None:
@@ -174,14 +174,14 @@ class UserLoop:
         return answer.value
 
     async def blocked(self) -> str:
-        """Wait until code has blocked the loop for ``BLOCKED_MAX_S``; return the line that does."""
+        """Wait until code has blocked the loop for ``BLOCKED_MAX_S``; return the blocking line."""
         while True:
             beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
             try:
                 async with asyncio.timeout(BLOCKED_MAX_S):
                     await asyncio.wrap_future(beat)
             except TimeoutError:
-                # If the thread is in no line of the user's, the whole machine stood still.
+                # If the thread is not in the user's code, the whole machine was stalled.
                 if (where := blocked_at(self._thread)) is not None:
                     return where
             await pause(BEAT_INTERVAL_S)
@@ -230,7 +230,7 @@ async def _nothing() -> None: ...
 
 async def _end_all() -> None:
     """Cancel all other tasks, and give them a moment to end."""
-    # Their errors need no report: whoever awaited them has had them.
+    # Their errors need no report: whoever awaited them has already seen them.
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)
     tasks = asyncio.all_tasks() - {asyncio.current_task()}
     for task in tasks:

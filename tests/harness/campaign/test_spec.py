@@ -127,9 +127,12 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         (MATRIX.replace('"0..3"', "{ fresh = 9999999 }"), "3: matrix[1].seeds: 9999999 fresh"),
         (MATRIX.replace("0..3", "3..0"), "3: matrix[1].seeds: '3..0' is an empty range"),
         (MATRIX.replace("0..3", "many"), "3: matrix[1].seeds: 'many' is neither a range of seeds"),
-        (MATRIX.replace('"0..3"', "{ fresh = 0 }"), "3: matrix[1].seeds: 0 fresh seeds"),
+        (MATRIX.replace('"0..3"', "{ fresh = 0 }"), "3: matrix[1].seeds: needs at least 1 fresh"),
         (MATRIX.replace('"0..3"', "{ old = 0 }"), "3: matrix[1].seeds.old: unknown field"),
-        (MATRIX.replace("0..3", "0..9999999"), "3: matrix[1].seeds: 10,000,000 runs up to here"),
+        (
+            MATRIX.replace("0..3", "0..9999999"),
+            "3: matrix[1].seeds: brings the total to 10,000,000",
+        ),
         (MATRIX.replace("simulated", "real"), "2: matrix[1].world: Invalid enum value 'real'"),
         ('[[matrix]]\nworld = "live"', "1: matrix[1].seeds: is missing"),
         (

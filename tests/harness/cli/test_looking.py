@@ -81,7 +81,7 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
 
 def test_a_key_that_is_none_is_refused(store: Path) -> None:
     wanted = Wanted(keys=("nope",))
-    with pytest.raises(BadInput, match="--key: there is no 'nope', but k0, "):
+    with pytest.raises(BadInput, match="--key: no key 'nope'; there are k0, "):
         show_history("latest", wanted, store, as_json=False)
 
 

@@ -17,7 +17,7 @@ from hearsay.harness.systems.own.interface.system import System
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EarlierNode:
-    """What ``System.command`` was given."""
+    """The argument of ``System.command`` in the earlier interface."""
 
     name: str
     port: int

@@ -1,4 +1,4 @@
-"""A node of a user's system, as the methods of ``System`` are given it."""
+"""A node of a user's system, as passed to the methods of ``System``."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Node:
         return _named(self.ports, name)
 
     def address_of(self, member: str, port: str | None = None) -> str:
-        """Return where everybody reaches a node: "127.0.0.1:4711", the same for all nodes.
+        """Return the shared address of a node: "127.0.0.1:4711", the same for all nodes.
 
         The address leads through Hearsay's proxies, which find out who connects, so that links can
         be broken one by one.

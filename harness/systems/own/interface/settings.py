@@ -41,7 +41,7 @@ def options_of(system: System) -> dict[str, Any]:
 
 
 def with_settings(system: System, settings: Mapping[str, str]) -> System:
-    """Return a copy of ``system`` with the options changed that ``settings`` names.
+    """Return a copy of ``system`` with ``settings`` applied to its options.
 
     Raises:
         BadInput: It has no such option, or the option cannot have that value.

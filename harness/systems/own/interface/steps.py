@@ -24,7 +24,7 @@ from hearsay.histories.call import (
 )
 
 Step: TypeAlias = Read | Write | Append | Add
-"""What is left of any call that can be made in steps; only a ``Read`` has an answer."""
+"""One of the basic operations into which a call is split; only a ``Read`` has an answer."""
 
 _Steps: TypeAlias = Generator[Step, Any, tuple[Value, ...]]
 

@@ -84,16 +84,16 @@ class System(abc.ABC):
 
     Attributes:
         ports: The names of the ports that each node needs, such as ("client", "peer"); clients use
-            the first.  ``node.port("peer")`` is the number of one.
+            the first.  ``node.port("peer")`` returns a port's number.
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         log_alarms: Regular expressions.  A run fails if a line of a node's log matches one of them.
         refusals: Errors of clients after which a call certainly took no effect and never will, such
             as those of transactions that were rolled back.  Each is a class of exceptions, or the
             code that one carries: "40001" (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
-        files: Globs that name the files with what a node must not lose, relative to its directory:
+        files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
         messages_are_lines: Whether nodes send each other lines, each of which is a message.  Then
-            ``--faults weather`` can lose, repeat and delay single ones.
+            ``--faults weather`` can lose, repeat and delay single messages.
     """
 
     ports: Sequence[str] = ("client",)
@@ -145,7 +145,7 @@ class System(abc.ABC):
         """
 
     def ready(self, node: Node) -> object:
-        """Return if ``node`` serves; raise any error of your driver, or return ``False``, if not.
+        """Check that ``node`` serves; if not, raise any error of your driver or return ``False``.
 
         Hearsay asks repeatedly until every node is ready, before the run begins and after all
         faults are healed.  Unless you override it, a node is ready when its first port accepts
@@ -186,8 +186,9 @@ class System(abc.ABC):
     def start(self, node: Node) -> object:
         """Start ``node`` again after ``kill``.
 
-        Override these four methods if Hearsay cannot do it: ``subprocess.run(["docker", "kill",
-        ...])`` is enough.  Without them, a system that runs elsewhere suffers faults of links only.
+        Override ``start``, ``kill``, ``pause`` and ``resume`` if Hearsay cannot control the nodes
+        itself: ``subprocess.run(["docker", "kill", ...])`` is enough.  Without them, a system that
+        runs elsewhere suffers faults of links only.
         """
         raise NotImplementedError
 
@@ -205,5 +206,5 @@ class System(abc.ABC):
 
 
 def overrides(system: System, method: str) -> bool:
-    """Return whether the class of ``system`` has written this method of ``System`` itself."""
+    """Return whether the class of ``system`` overrides this method of ``System``."""
     return getattr(type(system), method) is not getattr(System, method)

@@ -51,9 +51,9 @@ def test_a_schedule_is_read_as_it_was_written() -> None:
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("", "'' is no step"),
-        ("call n0 n1", "'call n0 n1' is no step such as 'call n0 n2 5 -2'"),
-        ("shout n0 n1 2", "it begins with timeout, vote, call, write, read"),
+        ("", "'' is not a step"),
+        ("call n0 n1", "'call n0 n1' is not a step like 'call n0 n2 5 -2'"),
+        ("shout n0 n1 2", "start with one of timeout, vote, call, write, read"),
         ("call n0 n3 2", "should name different nodes from n0 to n2"),
         ("call n0 n0 2", "should name different nodes from n0 to n2"),
     ],
