@@ -2,7 +2,7 @@
 
 A fault does not say how long it lasts; a schedule does.  The class of each fault, in
 ``nemesis.faults``, says what it does, how it is undone and which capabilities a system needs.  This
-module joins them to one union, and other packages import them from here.
+module joins them into one union, and other packages import them from here.
 """
 
 from __future__ import annotations

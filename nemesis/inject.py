@@ -40,7 +40,7 @@ class Injected:
         kind: Its name ("isolate", "kill" ...).
         nodes: The nodes that it hit or was aimed at: the killed ones, the smaller half, the bridge,
             or the smaller end of a one-way cut.
-        detail: The rest in words ("leader; n0 <-x-> n1").
+        detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
         effect: Whether it has taken effect, as far as that is known before it is undone.
     """
@@ -63,7 +63,7 @@ async def inject(
     Args:
         fault: The fault to inject.
         system: The system that suffers it.
-        rng: Draws what the fault leaves open.
+        rng: Makes the fault's random choices.
         held: The faults that hold already; see ``hearsay.nemesis.outage``.
 
     Raises:
@@ -100,7 +100,7 @@ async def inject(
 
 
 async def _sources(fault: Fault, system: SystemUnderTest) -> Mapping[NodeId, NodeId]:
-    """Return which node each node pulls from, if ``fault`` depends on it and the system tells."""
+    """Return each node's sync source, if ``fault`` depends on them and the system reports them."""
     aims = (getattr(fault, name) for name in fault.__struct_fields__)
     if isinstance(system, Chained) and any(isinstance(aim, ChainRole) for aim in aims):
         return await system.sources()
@@ -127,7 +127,7 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
             assert_never(fault)
     if did.effect is not None:
         return did
-    # What had no effect from the start had a reason, which is worth more than "restarted n0".
+    # If the fault never took effect, the reason for that is more useful than "restarted n0".
     reason = injected.detail if injected.effect is False else ""
     return Evidence("; ".join(filter(None, (reason, did.words))), injected.effect)
 
@@ -135,14 +135,14 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
 async def heal_all(system: SystemUnderTest) -> str:
     """Undo every fault that may hold: heal links, resume, start, then readmit all nodes.
 
-    This needs no knowledge of what was done, and repeating it is harmless.  It does what the system
-    is capable of.
+    This needs no knowledge of what was done, and repeating it is harmless.  Steps for which the
+    system lacks the capability are skipped.
 
     Returns:
         A description of what was healed on links and which nodes were readmitted, or "".
 
     Raises:
-        ExceptionGroup: Some of it failed.  Everything was tried before this is raised.
+        ExceptionGroup: Some steps failed.  All steps are tried before this is raised.
     """
     errors: list[Exception] = []
     said = ""
@@ -169,7 +169,7 @@ async def heal_all(system: SystemUnderTest) -> str:
 
 
 def check_supported(faults: Iterable[Fault], system: SystemUnderTest) -> None:
-    """Refuse faults that ``system`` cannot suffer.  Checking before a run saves half a run.
+    """Refuse faults that ``system`` cannot suffer, so that a run does not fail halfway.
 
     Raises:
         UnsupportedFault: The message names the first such fault and the capability that is missing.

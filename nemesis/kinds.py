@@ -96,7 +96,7 @@ DRIFT_PPM: Final = 4_000
 class Series:
     """A series of ``faults``: one begins every ``period_ns``, and each holds for ``held_ns``.
 
-    The series is repeated until time is over, but contains each fault at least once.
+    The series is repeated until its time is up, but contains each fault at least once.
     """
 
     faults: tuple[Fault, ...]
@@ -143,7 +143,7 @@ def variants_of(kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
 
 
 def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
-    """Return the kinds that a system can suffer if only these ``capabilities`` of it are known.
+    """Return the kinds that a system can suffer if it has only these ``capabilities``.
 
     Faults of single calls are left out, because the calls of an unknown system cannot be told
     apart.
@@ -166,7 +166,7 @@ def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
 
 
 def meaning_of(kind: str) -> str:
-    """Return what a fault of a kind that a journal names does; "" for kinds that are not ours."""
+    """Return what a fault of ``kind`` (its name in journals) does; "" if the kind is unknown."""
     if kind in FAULT_KINDS:
         return FAULT_KINDS[kind].summary
     texts = (
@@ -220,7 +220,7 @@ _LATE_ENDS: Final = tuple(
     )
     for whom, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
 )
-"""These series also kill nodes, since only the end of a connection can be heard late."""
+"""These series also kill nodes, because ``SlowClose`` has no effect unless a connection ends."""
 
 
 _GOSSIP: Final = Meddled(Meddling.DROP_REQUEST, methods=("HeartbeatRPC",))
@@ -352,11 +352,11 @@ _TRANSFERS: Final = tuple(
 
 @dataclass(frozen=True, slots=True)
 class FaultKind:
-    """A kind of faults.
+    """A kind of fault.
 
     Attributes:
         summary: One line that describes it.
-        variants: Returns its variants for a cluster of such nodes, the one aimed at the leader
+        variants: Returns its variants for a cluster of the given nodes, the one aimed at the leader
             first.
         nodes_min: The size of the smallest cluster that can suffer it.
         unsafe_for_leases: Whether clocks may go wrong by more than leases allow for.
@@ -506,8 +506,8 @@ _SOME: Final = tuple(NodeId(f"n{number}") for number in range(5))
 ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
 """The kinds that processes and proxies can inject into a system of which nothing else is known."""
 ANY_CLOCK: Final = suffered_by((Skewable,))
-"""The kinds that are possible, too, if a library shows the system wrong times."""
+"""The additional kinds that are possible if a library fakes the system's clocks."""
 ANY_LINES: Final = ("weather",)
-"""The kinds that are possible, too, if each message between two nodes is a line."""
+"""The additional kinds that are possible if each message between two nodes is a line."""
 ANY_FILES: Final = ("tear", "flip-bit", "power", "fill-disk")
-"""The faults of files that are possible, too, if Hearsay runs the nodes."""
+"""The file faults that become possible if Hearsay runs the nodes itself."""

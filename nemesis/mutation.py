@@ -27,17 +27,17 @@ def mutate(
 ) -> Schedule:
     """Return ``schedule`` with one random change.
 
-    A fault is moved, dropped, repeated, made longer or shorter, aimed at another target, or taken
-    over from ``other``.  Or the beginning of one schedule is joined with the rest of the other.
+    A fault is moved, dropped, repeated, made longer or shorter, aimed at another target, or copied
+    from ``other``.  Or the beginning of one schedule is joined with the rest of the other.
 
     Args:
-        rng: The only source of chance.
+        rng: The only source of randomness.
         schedule: The schedule to vary; it is not modified.
         other: The schedule that other faults are taken from.
         nodes: All nodes of the cluster.
     """
     steps, healed_ns = list(schedule.steps[:-1]), schedule.steps[-1].at_ns
-    # The last step of a schedule, which heals everything, is never taken over.
+    # The last step of a schedule, which heals everything, is never copied.
     others = [step for step in other.steps[:-1] if step.at_ns < healed_ns]
     if not healed_ns:
         return schedule

@@ -70,7 +70,7 @@ class Outage:
         return self._within_minority(chosen, scene) if fault.silences and not asked else chosen
 
     def lost_majority(self, nodes: Iterable[NodeId], scene: Scene) -> str:
-        """Say that no majority is left if ``nodes`` are silent, too; return "" if one is left."""
+        """Return a note if silencing ``nodes`` as well would leave no majority, else ""."""
         before = self.silent - self.removed
         after = before.union(nodes) - self.removed
         if not before or len(after) <= self._may_lose(scene):

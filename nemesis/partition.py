@@ -1,8 +1,8 @@
 """The shapes of partitions, as the links that they cut (Jepsen calls these grudges).
 
-Only links between nodes are cut.  Clients still reach every node, so they can ask a stale leader,
-which is when it shows.  The order of the arguments decides which node gets which place; callers
-shuffle it.
+Only links between nodes are cut.  Clients still reach every node, so they can ask a stale leader
+and so expose it.  The order of the arguments decides which node gets which place; callers shuffle
+it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _CUT: Final = re.compile(r"(\w+) (<?-x->) (\w+)")
 
 
 def one_way(sources: Iterable[NodeId], targets: Collection[NodeId]) -> frozenset[Link]:
-    """Return the links from ``sources`` to ``targets``, without those of the way back."""
+    """Return the links from ``sources`` to ``targets``, in that direction only."""
     return frozenset(Link(a, b) for a in sources for b in targets if a != b)
 
 
@@ -31,7 +31,7 @@ def between(left: Collection[NodeId], right: Collection[NodeId]) -> frozenset[Li
 
 
 def isolate(nodes: Collection[NodeId], alone: Collection[NodeId]) -> frozenset[Link]:
-    """Return all links from and to the nodes ``alone``, also those among them."""
+    """Return all links from and to the nodes ``alone``, including the links among them."""
     return between(alone, nodes)
 
 
@@ -64,7 +64,7 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     """Return the links to cut so that every node hears a majority, but no two hear the same one.
 
     ``order`` is a ring.  Each node still hears, both ways, its nearest neighbors: as many on each
-    side as make a majority with itself.  A single node loses nothing.
+    side as it needs to form a majority.  A single node loses nothing.
 
     Raises:
         ImpossibleShape: There are two or three nodes, whose only symmetric majority is all of them.
@@ -95,7 +95,7 @@ def cuts_in(words: str) -> tuple[Link, ...]:
 
 
 def describe_cuts(links: Iterable[Link]) -> str:
-    """Return the links in words, sorted: ``n0 <-x-> n1, n2 -x-> n0`` (both directions, one)."""
+    """Return the links as sorted text: ``n0 <-x-> n1`` if cut both ways, else ``n2 -x-> n0``."""
     cut = frozenset(links)
     said = []
     for link in sorted(cut):
@@ -121,7 +121,7 @@ def describe_silence(links: Collection[Link]) -> str:
                 and deaf.get(nodes) == silent
                 and (len(silent), silent) < (len(nodes), nodes)
             ):
-                continue  # The same cut was told from its other side.
+                continue  # The same cut was reported from its other side.
             does, is_ = ("does", "is") if len(nodes) == 1 else ("do", "are")
             how = f"{is_} cut off from" if is_mutual else f"{does} not hear"
             said.append(f"{', '.join(nodes)} {how} {', '.join(silent)}")

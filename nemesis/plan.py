@@ -58,13 +58,13 @@ def plan(
     leader_first: bool = True,
     at_once: int = 1,
 ) -> Schedule:
-    """Draw a schedule for a run of ``until_ns``, which the arguments determine completely.
+    """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
     The kinds take turns, and each goes through its variants before it repeats one.  A run that is
     too short for the pace has one fault, over its middle half.
 
     Args:
-        rng: The only source of chance.
+        rng: The only source of randomness.
         kinds: Some of ``KINDS``, or names of single faults.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
         until_ns: When the run ends.
@@ -123,8 +123,8 @@ def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
 def _windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
     """Draw when faults hold, as pairs of start and duration in nanoseconds (whole milliseconds).
 
-    The time that the shortest faults and recoveries leave is shared out at random, so that all
-    faults fit however long some turn out.
+    Each fault and each recovery gets its minimum time, and the time left over is shared out at
+    random, so all faults always fit.
     """
     available_ns = until_ns - pace.first_ns - pace.tail_ns
     least_ns = pace.duration_min_ns + pace.recovery_ns
@@ -157,7 +157,7 @@ def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator
 def _dealt(
     rng: random.Random, variants: Sequence[Variant], *, leader_first: bool
 ) -> Iterator[Variant]:
-    """Yield the variants in random order, forever; with ``leader_first`` the first one first."""
+    """Yield the variants in random order, forever, starting with the first if ``leader_first``."""
     first, *others = variants
     if leader_first:
         yield first

@@ -30,7 +30,7 @@ class Timed(Struct, frozen=True, kw_only=True):
 class Schedule(Struct, frozen=True, kw_only=True):
     """Faults in the order in which they begin; they may overlap.
 
-    1. No fault begins before the one that stands before it, nor before the start.
+    1. No fault begins before the previous one in the list, nor before the start of the run.
     2. The last step is ``HealAll``, without a duration, and no other step is.  It comes when all
        others have ended.
     3. There are at most ``STEPS_MAX`` faults, and all have ended by ``TIME_MAX_NS``.
@@ -141,7 +141,7 @@ class _Version(Struct):
 
 
 def _located(field: Field, problem: str) -> str:
-    """Return the problem after its place, such as "step 2: duration_ns: is missing"."""
+    """Return the problem prefixed with its location, such as "step 2: duration_ns: is missing"."""
     step = ""
     if len(field) > 1 and field[0] == "steps":
         step, field = f"step {field[1]}: ", field[2:]

@@ -52,7 +52,7 @@ class Relay(Struct, frozen=True, tag_field="role", tag="relay"):
 
 
 class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
-    """The node with the most pulls between itself and the leader; of several, a random one."""
+    """The node at the end of the longest chain of pulls from the leader; ties break at random."""
 
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
@@ -67,7 +67,7 @@ _NO_LEADER: Final = "random node, because no leader is known"
 class Resolved:
     """The nodes that a target stands for, at least one, in the cluster's order.
 
-    ``note`` says why it is these, if that is not obvious, else "".
+    ``note`` says why these nodes were chosen; it is "" if that is obvious.
     """
 
     nodes: tuple[NodeId, ...]
@@ -90,7 +90,7 @@ def resolve(
         target: The target to resolve.
         nodes: The nodes that may be hit, at least one.
         leader: The node that leads, if that is known.
-        rng: Draws where the target leaves a choice.
+        rng: Picks the nodes if the target leaves a choice.
         sources: The node that each node pulls from, as far as that is known.
 
     Raises:
@@ -190,7 +190,7 @@ def _in_chain(
 
 
 def _chain_length(node: NodeId, leader: NodeId | None, sources: Mapping[NodeId, NodeId]) -> int:
-    """Return how many pulls lie between ``node`` and the leader; 0 if they do not lead there."""
+    """Return how many pulls lie between ``node`` and the leader; 0 if no chain links them."""
     at: NodeId | None = node
     for length in range(1, len(sources) + 1):
         at = sources.get(at) if at is not None else None

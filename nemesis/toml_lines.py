@@ -39,7 +39,7 @@ def parse(text: str) -> dict[str, Any]:
     """Read a TOML document whose numbers are all finite and have at most 64 bits.
 
     Raises:
-        MalformedToml: The text is no such document.
+        MalformedToml: The text is not valid TOML, or a number is out of range.
     """
     try:
         document = tomllib.loads(text)
@@ -84,7 +84,7 @@ def line_of(text: str, field: Field) -> int:
 
 
 def _places(text: str) -> Iterator[tuple[int, Field]]:
-    """Yield every table and key with its line; strings of several lines may mislead it."""
+    """Yield every table and key with its line; multi-line strings may cause false matches."""
     table: Field = ()
     counts: dict[Field, int] = {}
     for number, line in enumerate(text.splitlines(), start=1):
@@ -99,7 +99,7 @@ def _places(text: str) -> Iterator[tuple[int, Field]]:
 
 
 def _located(parts: tuple[str, ...], counts: dict[Field, int]) -> Field:
-    """Return the path ``parts`` with the number of the last element of each array on the way."""
+    """Return the path ``parts``, adding the current index after each array that it goes through."""
     place: Field = ()
     for index, part in enumerate(parts):
         place = (*place, part)

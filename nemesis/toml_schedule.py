@@ -123,7 +123,7 @@ class _Table:
             problem = f'{self._table[field]!r} is not a time; write it like "500 ms"'
         if field == "kind" and field in self._table:
             kinds = (each.__struct_config__.tag for each in get_args(Fault) if each is not HealAll)
-            problem += f"; there are {', '.join(kinds)}"
+            problem += f"; choose one of {', '.join(kinds)}"
         return self._wrong(field, problem)
 
     def _wrong(self, field: str, problem: str) -> MalformedSchedule:
@@ -165,7 +165,7 @@ def _duration(value: object, text: str, field: Field) -> int:
 
 
 def _nanoseconds(value: object) -> float | None:
-    """Return the time that a text such as "500 ms" says; ``None`` if it says none."""
+    """Convert a text such as "500 ms" to nanoseconds; return ``None`` if it is not a time."""
     if not isinstance(value, str) or (said := _DURATION.fullmatch(value)) is None:
         return None
     return float(said["count"]) * _UNITS[said["unit"]]

@@ -17,11 +17,11 @@ from msgspec import Struct
 from hearsay.system_under_test.names import MS, Nanos
 
 JITTERS_MAX: Final = 100.0
-"""Limit of what an exponential or Pareto draw adds to a latency, in multiples of the jitter."""
+"""The most that an exponential or Pareto draw adds to a latency, in multiples of the jitter."""
 PARETO_SHAPE: Final = 2.0
 STRAGGLE_MAX_NS: Final = Nanos(500 * MS)
 OVERTAKEN_MAX_NS: Final = Nanos(1_000 * MS)
-"""How long a call is held back at most until the next one overtakes it."""
+"""The longest time for which a call is held back, waiting for the next one to overtake it."""
 UNAVAILABLE: Final = 14
 
 
@@ -232,7 +232,7 @@ MEDDLED_CALLS: Final = {
     Meddling.REORDER: "are overtaken by the next one",
     Meddling.FAIL: "fail",
 }
-"""Say what each way of meddling does to calls."""
+"""The words that describe the effect of each ``Meddling`` on calls."""
 
 
 def _describe_meddling(meddled: Meddled) -> str:

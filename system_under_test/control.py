@@ -77,7 +77,7 @@ class Killable(Protocol):
         """Kill the node's process (SIGKILL); return when it is dead."""
 
     async def start(self, *nodes: NodeId) -> None:
-        """Start the nodes on their data, except those that run; return when they serve."""
+        """Start the nodes that are down, on their existing data; return when they serve."""
 
 
 @runtime_checkable
@@ -151,7 +151,7 @@ class Reconfigurable(Protocol):
 
 @runtime_checkable
 class Skewable(Protocol):
-    """A system whose nodes' clocks can be made wrong, each by itself."""
+    """A system whose nodes' clocks can be made wrong, independently of each other."""
 
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
         """Make ``condition`` hold for the node's clock, in addition to those that hold already.
@@ -184,7 +184,7 @@ class Fillable(Protocol):
         """
 
     async def repair_disk(self, node: NodeId) -> None:
-        """Lift all conditions from the node's disk; what was lost or damaged stays so."""
+        """Lift all conditions from the node's disk; lost or damaged data is not restored."""
 
 
 @runtime_checkable
@@ -201,7 +201,7 @@ class DiskFaulty(Fillable, Protocol):
 
 @runtime_checkable
 class Powered(Protocol):
-    """A system whose nodes can lose their power, each by itself."""
+    """A system whose nodes can lose power independently of each other."""
 
     async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
         """Kill the node and lose all data that it had not synced; return what was lost.
@@ -224,11 +224,11 @@ class Damageable(Protocol):
         """Kill the node and damage durable data, which it finds out when it starts."""
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
-        """Start nodes after ``flip_bit``; return how they took the damage."""
+        """Start nodes after ``flip_bit``; return how they reacted to the damage."""
 
 
 class Moment(Enum):
-    """An effect of a node right before which its process can be made to crash."""
+    """A kind of effect of a node; its process can be made to crash right before such an effect."""
 
     ANY = "any"
     PERSIST = "persist"
@@ -240,7 +240,7 @@ class Moment(Enum):
 @runtime_checkable
 class Crashable(Protocol):
     async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
-        """Make the process end by itself right before the ``count``-th such effect, from 1."""
+        """Make the process crash right before its ``count``-th such effect, counted from 1."""
 
     async def let_live(self, node: NodeId) -> bool:
         """Cancel ``crash_at``. Return whether the process had already crashed."""

@@ -15,7 +15,7 @@ from hearsay.system_under_test.names import Nanos
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
     """A clock that was set forward by ``offset_ns`` once, or back if that is negative.
 
-    Set back, a monotonic clock stands still until its time comes again. When the condition is
+    A monotonic clock that is set back stands still for that long. When the condition is
     lifted, the clock continues from the time it shows.
     """
 
@@ -25,7 +25,7 @@ class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
 class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
     """A clock that is ahead by ``offset_ns``, or behind if that is negative, until this is lifted.
 
-    Then it is set right; a monotonic clock that was ahead stands still meanwhile.
+    Then it is set right; a monotonic clock that was ahead stands still until true time catches up.
     """
 
     offset_ns: int

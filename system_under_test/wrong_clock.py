@@ -49,7 +49,7 @@ class WrongClock:
         return time
 
     def true_time(self, time: int, true: int) -> int:
-        """Return the true time at which the clock shows ``time``, but at least ``true``, now."""
+        """Return the true time at which the clock shows ``time``, or ``true`` (now) if later."""
         if time <= self._shown:
             return true
         elapsed = time - self._offset

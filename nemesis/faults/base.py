@@ -18,8 +18,8 @@ from hearsay.system_under_test.names import NodeId
 class Scene:
     """The state of the cluster when a fault begins.
 
-    ``sources`` says which node each node pulls from, as far as that is known.  ``rng`` draws what
-    the fault leaves open.
+    ``sources`` says which node each node pulls from, as far as that is known.  ``rng`` makes the
+    fault's random choices.
     """
 
     nodes: tuple[NodeId, ...]
@@ -58,7 +58,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     async def do(self, node: NodeId, system: Any) -> Evidence:
         """Inject the fault into ``node``, and return when it holds.
 
-        The evidence says in words what the fault's kind does not.
+        The evidence adds any details that the fault's kind does not convey.
         """
         raise NotImplementedError
 

@@ -48,7 +48,7 @@ class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
     """A fault that sets the target's clocks forward or back.
 
     They are set back if ``offset_ns`` is negative, and then stand still for that long.  The
-    fault is undone by letting them go on from where they are.
+    fault is undone by letting them run on from the time they show.
     """
 
     offset_ns: int

@@ -104,7 +104,7 @@ class TearLog(DiskFault, frozen=True, tag="tear-log"):
 class DiskTrouble(NodeFault, frozen=True):
     """The base of faults that impose a condition on the target's disks.
 
-    They are undone by lifting the condition, and by a new start if the process has ended.
+    They are undone by lifting the condition, and by restarting the process if it has ended.
     """
 
     needs: ClassVar[tuple[type, ...]] = (DiskFaulty, Killable)

@@ -20,7 +20,7 @@ from hearsay.system_under_test.names import NodeId
 class RemoveNode(NodeFault, frozen=True, tag="remove-node"):
     """A fault that removes the target's nodes from the cluster, one after the other.
 
-    Their processes go on.  The fault is undone by readmitting them.
+    Their processes keep running.  The fault is undone by readmitting them.
     """
 
     needs = (Reconfigurable,)

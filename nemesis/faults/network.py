@@ -1,7 +1,7 @@
 """The faults of links.  Each has a shape (which links) and a condition (what is wrong with them).
 
-Partitions are shapes of links between nodes only, and mostly cut them.  The other faults act on the
-links of a target, mostly those with clients too.
+A partition affects only links between nodes, and usually cuts them.  The other faults act on the
+links of a target, usually including its links with clients.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ CUT: Final = Cut()
 
 
 class Imposed(LinkFault, frozen=True):
-    """The base of faults that impose a condition on some links; undone by lifting just that."""
+    """The base of faults that impose a condition on some links; undone by lifting it."""
 
     needs = (Partitionable,)
 
@@ -406,7 +406,7 @@ def _with_leader(
 def _links_of(
     hit: Collection[NodeId], nodes: Sequence[NodeId], *, clients: bool = True
 ) -> frozenset[Link]:
-    """Return all links from and to the nodes ``hit``, also those of clients if ``clients``."""
+    """Return all links from and to the nodes ``hit``, including client links if ``clients``."""
     everyone = (*nodes, CLIENTS) if clients else tuple(nodes)
     return frozenset(
         link

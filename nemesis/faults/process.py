@@ -43,7 +43,7 @@ class _TerminableKillable(Terminable, Killable, Protocol): ...
 class Terminate(NodeFault, frozen=True, tag="terminate"):
     """A fault that asks the target's processes to end (SIGTERM); undone by starting them again.
 
-    They shut down in order: a leader hands over its leadership first.
+    They shut down gracefully: a leader hands over its leadership first.
     """
 
     needs = (Terminable, Killable)
@@ -87,7 +87,7 @@ class _CrashableKillable(Crashable, Killable, Protocol): ...
 class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     """A fault that ends the target's process right before an effect; undone by starting it again.
 
-    It is the ``count``-th effect of the kind ``moment``, counted from 1.
+    The crash comes before the ``count``-th effect of the kind ``moment``, counted from 1.
     """
 
     moment: Moment = Moment.ANY

@@ -86,7 +86,7 @@ class _Pipe:
         return self.gate.cut or (self.deserted and self.gate.half_open)
 
     def readable(self) -> None:
-        """Move what the source has sent, at most one buffer."""
+        """Read at most one buffer from the source, and pass it on."""
         scratch = self._scratch
         if self.gate.piece_max < READ_MAX:
             scratch = scratch[: self.gate.piece_max]
@@ -156,7 +156,7 @@ class _Pipe:
         self.flush()
 
     def end(self, ending: _Ending) -> None:
-        """Record that the source closed its direction or is gone, and tell the sink in its turn."""
+        """Record that the source closed or is gone; the sink learns it after the held data."""
         self._ended = True
         self._source.watch_read(None)
         if self.swallows:
@@ -197,7 +197,7 @@ class _Pipe:
         self._connection.close_if_done()
 
     def watch(self) -> None:
-        """Ask the event loop for what can be done next: read, write, or wait."""
+        """Register with the event loop for the next possible read, write or timer."""
         if self._source.ready and not self._ended:
             wanted = self.swallows or self.held_bytes < self.gate.buffer_max
             self._source.watch_read(self.readable if wanted else None)
@@ -239,13 +239,13 @@ class _Pipe:
         self.drop_held()
 
     def forget(self) -> None:
-        """Drop what is held, and wait for nothing."""
+        """Drop the held data and cancel the timer."""
         self._held.clear()
         self.held_bytes = 0
         self._set_timer(None)
 
     def release(self) -> None:
-        """Make all that is held due at once, because the condition that held it was lifted."""
+        """Make all held data due now, because the condition that held it was lifted."""
         self._held = deque((0.0, item) for _, item in self._held)
         self.flush()
 
@@ -254,7 +254,7 @@ class Connection:
     """A connection that was accepted, and the one to the target that was opened for it.
 
     The endpoint ``near`` is the side that opened the connection, ``far`` is the target.  ``on_end``
-    is called once, when nothing is left of both.
+    is called once, when both are closed.
     """
 
     __slots__ = ("_far", "_near", "_on_end", "_wake", "backward", "damaged", "forward", "relay")
@@ -283,7 +283,7 @@ class Connection:
     def open(self, target: Address | None) -> None:
         """Connect to ``target``; if it is ``None`` no node listens, and the connection is refused.
 
-        While the link to the target is cut, the target hears nothing of it.
+        While the link to the target is cut, the target does not see the connection.
         """
         if self.forward.swallows:
             self.forward.watch()
@@ -401,7 +401,7 @@ class Connection:
             self._end()
 
     def abort(self) -> None:
-        """Break both sides, visibly."""
+        """Reset the connection on both sides."""
         self._near.abort()
         self._far.abort()
         self._end()

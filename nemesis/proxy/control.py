@@ -38,10 +38,10 @@ UNDER_WAY_S: Final = 0.5
 """How many seconds after a node was paused its earlier messages may still arrive."""
 
 MAIN: Final = ""
-"""The name of the only service of a node that has no others."""
+"""The name of a node's service if it has only one."""
 
 Opener: TypeAlias = Callable[[socket.socket], str | None]
-"""Returns the node that opened a connection, of which we have the accepted end; else ``None``."""
+"""Given an accepted socket, returns the node that opened the connection, or ``None``."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -52,7 +52,7 @@ class _Imposed:
     condition: Condition
     before: dict[Link, LinkCounts]
     timer: asyncio.TimerHandle | None = None
-    """The timer for the next period of a ``Flapping``; ``cuts`` says whether this one cuts."""
+    """The timer for the next period of a ``Flapping``; ``cuts`` says whether links are cut now."""
     cuts: bool = False
 
 
@@ -91,11 +91,11 @@ class ProxyLayer:
             rng: Draws latencies, and what happens to calls.
             multiplexed: Tells the calls within a stream apart, if the system has such streams.
             services: The names of the services that every node has.
-            opener: Tells who connects to a shared address; without it there are none.
+            opener: Identifies who connects to a shared address; shared addresses require it.
             has_lines: Whether each message between two nodes is a line.
 
         Raises:
-            ProxyUnavailable: The operating system gives no more ports or sockets.
+            ProxyUnavailable: The operating system has run out of ports or sockets.
         """
         self._nodes = tuple(nodes)
         sources = (*self._nodes, CLIENTS)
@@ -132,7 +132,7 @@ class ProxyLayer:
         self.close()
 
     def _share(self, node: str, service: str, rng: random.Random) -> None:
-        """Make an address of ``service`` for everybody, also for the node itself."""
+        """Create the address at which everybody, including ``node`` itself, reaches ``service``."""
         alone = Link(node, node)
         self._proxies[alone, service] = Proxy(Gate(alone, rng), Gate(alone, rng), listens=False)
         admit = partial(self._admit, node, service)
@@ -184,9 +184,10 @@ class ProxyLayer:
         self._paused_at[node] = asyncio.get_running_loop().time()
 
     def was_silent(self, node: str) -> bool | None:
-        """Return whether ``node`` has sent nothing since ``expect_silence``, ``None`` without that.
+        """Return whether ``node`` has sent nothing since ``expect_silence``.
 
-        Messages that were already under way at that time do not count.
+        Messages that were already under way at that time do not count.  Return ``None`` if
+        ``expect_silence`` was not called.
         """
         if (paused_at := self._paused_at.pop(node, None)) is None:
             return None
@@ -218,11 +219,11 @@ class ProxyLayer:
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         """Lift a condition that was imposed on the same links; other conditions stay.
 
-        Data that it held back is delivered now.  A connection that lost a byte, or the news of an
-        end, or was opened during a cut is broken visibly, because its stream has a hole.  The
-        others live on.
+        Data that it held back is delivered now.  A connection that lost a byte, or the news that
+        one side closed, or was opened during a cut is broken visibly, because its stream has a
+        hole.  The others live on.
 
-        Return what happened on the links since it was imposed, and whether it met anything.
+        Return what happened on the links since it was imposed, and whether it affected any traffic.
         """
         wanted = frozenset(links)
         for imposed in self._imposed:
@@ -306,7 +307,7 @@ class ProxyLayer:
             proxy.mend()
 
     def _accept_shared(self) -> None:
-        """Accept what was opened while a condition held, before it is lifted."""
+        """Accept the connections that were opened under a condition, before it is lifted."""
         for listener in self._shared.values():
             listener.accept()
 

@@ -19,7 +19,7 @@ _LINGER_NOT: Final = struct.pack("ii", 1, 0)
 
 
 class Endpoint:
-    """A non-blocking socket, and what the event loop watches it for.  Harmless once closed.
+    """A non-blocking socket, and what the event loop watches it for.  Inert once closed.
 
     ``ready`` means that the socket is connected, so that it may be read and written.
     """

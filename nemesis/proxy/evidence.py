@@ -1,4 +1,4 @@
-"""Describe what happened on proxied links, and whether a condition met anything there.
+"""Describe what happened on proxied links, and whether a condition affected any traffic.
 
 This module is pure: it does no input or output.
 """
@@ -55,7 +55,7 @@ _MEDDLED: Final = {
 
 
 def evidence_of(condition: Condition, since: Sequence[LinkCounts]) -> Evidence:
-    """Return what happened ``since`` ``condition`` was imposed, and whether it met anything."""
+    """Return evidence of the effect of ``condition``, from the counts ``since`` it was imposed."""
     proofs = _proofs(condition)
     return Evidence(summary(since), any(getattr(did, name) for did in since for name in proofs))
 
@@ -70,7 +70,7 @@ def summary(since: Sequence[LinkCounts]) -> str:
 
 
 def _proofs(condition: Condition) -> tuple[str, ...]:
-    """Return the names of the counts that grow when ``condition`` meets something."""
+    """Return the names of the counts that grow when ``condition`` affects traffic."""
     match condition:
         case Cut() | Flapping():
             return "bytes_dropped", "connections_unheard"

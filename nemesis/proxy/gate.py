@@ -26,7 +26,7 @@ from hearsay.system_under_test.control import Link
 BUFFER_MAX: Final = 256 * 1024
 READ_MAX: Final = 128 * 1024
 _PIECES_PER_S: Final = 50
-"""A throttled link passes pieces that are so small that this many of them fill a second."""
+"""A throttled link passes data in pieces, sized so that this many pass per second."""
 _PIECE_MIN: Final = 512
 
 
@@ -40,7 +40,7 @@ class LinkCounts:
         bytes_delayed: Bytes held back by latency or a limited rate, whatever became of them.
         ends_delayed: Ends of connections that were heard late.
         connections_opened: Connections accepted from the link's source.
-        connections_refused: Those of them that were refused immediately.
+        connections_refused: Accepted connections that were refused immediately.
         connections_unheard: Connections opened while this link was cut, and therefore never
             answered.
         connections_broken: Connections aborted by a reset or a refusal, or because they had a hole
@@ -51,7 +51,7 @@ class LinkCounts:
             Calls that the link's source made.
         replies_dropped: Replies to calls of the link's source, if a condition of this link drops
             them; or replies of the link's source that were lost like any message.
-        replies_delayed: Replies of the link's source.
+        replies_delayed: Replies of the link's source that were delayed.
     """
 
     bytes_passed: int = 0
@@ -84,7 +84,7 @@ class Gate:
     that its target opened.  Both ask the same gate, which is what makes a one-way cut one-way.
 
     ``is_plain`` is true if no condition concerns bytes.  ``heard_at`` is when the source last sent
-    anything while that was so, in the event loop's time.
+    anything while the link was plain, in the event loop's time.
     """
 
     __slots__ = (

@@ -32,7 +32,7 @@ FRAME_MAX: Final = 16384
 WINDOW_FIRST: Final = 65_535
 STREAM_WINDOW: Final = 1 << 20
 CONNECTION_WINDOW: Final = 1 << 24
-"""How many bytes a peer may send ahead on all streams; ``STREAM_WINDOW`` is for one."""
+"""How many bytes a peer may send ahead on all streams; ``STREAM_WINDOW`` is per stream."""
 GRANT_MIN: Final = 1 << 17
 """Granting fewer bytes than this is not worth a frame."""
 BLOCK_BYTES_MAX: Final = 1 << 20
@@ -72,7 +72,7 @@ class Headers:
 class Data:
     """A piece of a stream's data; ``end`` says whether it ends the stream.
 
-    When it has been sent, ``credit`` allows the peer that it came from to send as many bytes more.
+    Once it is sent, ``credit`` lets the peer that it came from send the same number of bytes again.
     """
 
     data: bytes
@@ -141,18 +141,18 @@ class Outflow:
         self.flush()
 
     def drop_waiting(self) -> bool:
-        """Drop what waits.  Return whether anything did."""
+        """Drop the queued items.  Return whether there were any."""
         had = bool(self._items)
         self._items.clear()
         return had
 
     def release(self) -> None:
-        """Stop holding the flow, and send what waits."""
+        """Stop holding the flow, and send the queued items."""
         self.held = False
         self.flush()
 
     def reset(self, code: int) -> None:
-        """Reset the stream if it was opened; what waits is lost."""
+        """Reset the stream if it was opened; queued items are lost."""
         self._items.clear()
         self.held = False
         if self.stream:
@@ -297,7 +297,7 @@ class Hop:
         }
 
     def widened(self, frame: WindowUpdateFrame) -> None:
-        """Enlarge a window, as the peer allows, and send what waits."""
+        """Enlarge a window, as the peer allows, and send the queued items."""
         size = frame.window_increment
         if frame.stream_id:
             if (flow := self.flows.get(frame.stream_id)) is not None:
@@ -308,7 +308,7 @@ class Hop:
             flow.flush()
 
     def drop_waiting(self) -> bool:
-        """Drop what waits for windows.  Return whether anything did."""
+        """Drop the items queued on all streams.  Return whether there were any."""
         return sum(flow.drop_waiting() for flow in self.flows.values()) > 0
 
     def grant(self, stream: int, size: int) -> None:

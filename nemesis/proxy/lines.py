@@ -22,8 +22,8 @@ class _Late(NamedTuple):
 class LineRelay:
     """The relay of one connection between two nodes.
 
-    ``forward`` is the link of what its opener sends, ``backward`` that of the answers.  The
-    connection sends the bytes in ``to_server`` and ``to_client``, and clears them.
+    ``forward`` is the link from the node that opened the connection, ``backward`` the link back.
+    The connection sends the bytes in ``to_server`` and ``to_client``, and clears them.
     """
 
     def __init__(self, forward: Gate, backward: Gate) -> None:
@@ -41,7 +41,7 @@ class LineRelay:
             self._take(_Late(now, from_client, line + b"\n"))
 
     def _take(self, message: _Late) -> None:
-        """Draw what happens to a message, and let it happen."""
+        """Draw the fate of a message, and drop, delay or send it accordingly."""
         gate = self._gates[message.to_server]
         fate = fate_of_request(gate.calls, "", gate.draw)
         gate.counts.requests_dropped += fate.lost

@@ -27,7 +27,7 @@ class Listener:
         """Listen at once; ``purpose`` says in errors what the listener is for.
 
         Raises:
-            ProxyUnavailable: The operating system gives no port or socket.
+            ProxyUnavailable: The operating system has run out of ports or sockets.
         """
         self._loop = asyncio.get_running_loop()
         self._admit = admit

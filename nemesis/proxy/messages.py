@@ -34,14 +34,14 @@ class Multiplexed(Protocol):
         """Return the requests in a message.
 
         Raises:
-            ValueError: It is no such message.
+            ValueError: ``message`` does not decode as requests.
         """
 
     def replies(self, message: bytes) -> Sequence[InnerCall]:
         """Return the replies in a message.
 
         Raises:
-            ValueError: It is no such message.
+            ValueError: ``message`` does not decode as replies.
         """
 
     def join_requests(self, calls: Sequence[InnerCall]) -> bytes: ...
@@ -55,7 +55,7 @@ class Multiplexed(Protocol):
 
 
 COPY: Final = 1 << 62
-"""The relay gives numbers from here on to the copies of calls that it makes."""
+"""The relay numbers its copies of calls from this value upward."""
 
 
 class Messages:

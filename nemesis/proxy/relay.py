@@ -7,7 +7,7 @@ protobuf.  A call is
 * a stream, whatever it carries; or
 * one of the calls that share messages, in streams that a ``Multiplexed`` knows.
 
-Other protocols than HTTP/2 pass unchanged, and so do messages that cannot be read.  The relay is
+Protocols other than HTTP/2 pass unchanged, and so do messages that cannot be read.  The relay is
 pure: callers feed bytes in, take bytes out, and tell it the time.
 """
 
@@ -123,9 +123,9 @@ class Relay:
         """For each stream to the server: its number on the client's side (0 for a copy), and its
         call."""
         self._forgotten_last = 0
-        """The last stream that was in ``_answered`` once, by its number on the client's side."""
+        """The highest client-side number of any stream that was removed from ``_answered``."""
         self._server_leaves = False
-        """Whether the server has said goodbye, so that no more streams may be opened."""
+        """Whether the server has sent GOAWAY, so that no more streams may be opened."""
         self._inflows: dict[int, Inflow] = {}
         self._next_stream = 1
         self._copies = 0
@@ -197,8 +197,8 @@ class Relay:
     def _renumbered(self, last: int) -> int:
         """Return the last stream that a server has heard of, by its number on the client's side.
 
-        Clients take later streams for calls that were certainly not executed, and gRPC repeats them
-        by itself.  So this includes calls that are over, whose answers may be late or lost.
+        Clients assume that later streams were not executed, and gRPC retries them automatically. So
+        the result must also cover finished calls, whose answers may be late or lost.
         """
         heard = [number for stream, (number, _) in self._answered.items() if stream <= last]
         return max([self._forgotten_last, *heard])
@@ -210,16 +210,16 @@ class Relay:
         return min((waiting.due for waiting in self._waiting), default=None)
 
     def let_go(self, now: float) -> None:
-        """Let everything continue that is due."""
+        """Release everything that is due."""
         self._now = now
         self._let_go([waiting for waiting in self._waiting if waiting.due <= now])
 
     def let_all_go(self) -> None:
-        """Let everything continue that is held back."""
+        """Release everything that is held back."""
         self._let_go(list(self._waiting))
 
     def _overtake(self, before: list[_Waiting]) -> None:
-        """Let those of ``before`` continue that waited to be overtaken: a request has gone."""
+        """Release the items of ``before`` that waited to be overtaken, as a request has passed."""
         self._let_go([waiting for waiting in before if waiting.overtaken])
 
     def _let_go(self, due: list[_Waiting]) -> None:
@@ -293,7 +293,7 @@ class Relay:
             flow = Outflow(self._server)
             call.requests.append(flow)
         if self._server_leaves:
-            return  # The client may take this call for not executed, and repeat it elsewhere.
+            return  # The client may assume that it was not executed, and retry it elsewhere.
         stream = self._next_stream
         self._next_stream += 2
         self._answered[stream] = number, call
@@ -336,8 +336,8 @@ class Relay:
                 for flow in call.requests:
                     flow.put(Data(b"", end=True))
         else:
-            # The first flow gives credit back once its data is sent.  No flow does for padding and
-            # lost calls, so they get it here.
+            # The first flow gives credit back once its data is sent.  Padding and lost calls are
+            # never sent, so their credit is returned here.
             padding = frame.flow_controlled_length - len(frame.data)
             call.inflow.grant(padding if call.requests else frame.flow_controlled_length)
             for at, flow in enumerate(call.requests):
@@ -408,7 +408,7 @@ class Relay:
     # --- replies -----------------------------------------------------------------------
 
     def _reply_to(self, frame: Frame) -> _Call | None:
-        """Return the call whose client must hear this; ``None`` for copies and unknown streams."""
+        """Return the call whose client gets ``frame``; ``None`` for copies and unknown streams."""
         number, call = self._answered.get(frame.stream_id, (0, None))
         return call if number else None
 

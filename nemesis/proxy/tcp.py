@@ -39,7 +39,7 @@ class Proxy:
             has_lines: Whether each message on its connections is a line.
 
         Raises:
-            ProxyUnavailable: The operating system gives no port or socket.
+            ProxyUnavailable: The operating system has run out of ports or sockets.
         """
         self.forward = forward
         self.backward = backward
@@ -94,8 +94,9 @@ class Proxy:
     def tell_calls_apart(self) -> None:
         """Break the connections whose calls were not followed from the first byte.
 
-        A condition on calls was imposed, which needs that.  Connections that must be silent are
-        broken later, when the condition that keeps them silent is lifted.
+        A condition on calls can act only on connections that were followed from the start.
+        Connections that must be silent are broken later, when the condition that keeps them silent
+        is lifted.
         """
         for connection in self._each():
             if connection.relay is None:

@@ -69,7 +69,7 @@ class Host:
         self._running = False
         self._idle = False
         self._on_finished: Callable[[], None] | None = None
-        """What to call when the host has finished; ``None`` unless it was asked to."""
+        """The callback given to ``finish``; ``None`` until ``finish`` is called."""
         self._wake_at: Nanos | None = None
         """When the clock will wake the host; ``None`` if no wake-up is pending."""
 
@@ -140,7 +140,7 @@ class Host:
         """
         node = self._node
         if node is None or self._running or self._persisting:
-            return  # If a port called back at once, the loop that is running goes on by itself.
+            return  # If a port called back at once, the running loop continues by itself.
         self._running = True
         try:
             self._proceed(node, now)
@@ -157,7 +157,7 @@ class Host:
             self._running = False
 
     def _proceed(self, node: Node, now: Nanos | None) -> None:
-        """Obey effects and take in input by turns, until there is neither."""
+        """Obey effects and take in input alternately, until neither is left."""
         while True:
             for effect in self._effects:
                 match effect:

@@ -32,7 +32,7 @@ _INODE_AT: Final = _HEADER.size + 68
 
 
 class Openers:
-    """Tells which node opened a connection.
+    """Identifies the node that opened a connection.
 
     Looking for a process among all others takes milliseconds, so those that were found are
     remembered.
@@ -68,7 +68,7 @@ class Openers:
 
 
 def _has_open(pid: int, link: str) -> bool:
-    """Return whether a process has the file that ``link`` names in /proc."""
+    """Return whether process ``pid`` has the file open that /proc shows as ``link``."""
     with suppress(OSError):  # The process, or one of its files, is gone meanwhile.
         return read_as_owner(tree.PROC / str(pid), lambda process: _holds(process, link))
     return False

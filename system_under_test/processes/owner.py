@@ -17,10 +17,10 @@ Answer = TypeVar("Answer")
 
 
 def read_as_owner(process: Path, read: Callable[[Path], Answer]) -> Answer:
-    """Return what ``read`` returns for a directory in /proc; try it again as the process's owner.
+    """Return ``read(process)`` for a directory in /proc; if denied, retry as its owner.
 
     Raises:
-        OSError: Neither may read it, or the process is gone.
+        OSError: Even the owner may not read it, or the process is gone.
     """
     try:
         return read(process)

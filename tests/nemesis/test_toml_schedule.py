@@ -80,7 +80,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        ('"isolate"', '"explode"', "7: kind: Invalid value 'explode'; there are isolate, "),
+        ('"isolate"', '"explode"', "7: kind: Invalid value 'explode'; choose one of isolate, "),
         ('kind = "kill"\n', "", "10: kind: is missing"),
         ('"leader"', '"boss"', "8: target: Invalid value 'boss'"),
         ('["n0", "n2"]', '["n0", "n0"]', "14: target: nodes: ('n0', 'n0') must name"),

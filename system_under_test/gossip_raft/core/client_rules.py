@@ -48,8 +48,9 @@ class ClientRules:
     # --- clients ---------------------------------------------------------------
 
     def is_repeat(self, sequence: int, newest: int) -> bool:
-        """Return whether a request is a repeated one; a client's sequence only grows
-        (Ongaro 2014, 6.3)."""
+        """Return whether a request is a repeat; a client's sequence numbers only grow (Ongaro 2014,
+        6.3).
+        """
         return sequence <= newest
 
     def awaited(self, position: Position) -> Position:
@@ -71,7 +72,7 @@ class ClientRules:
         return leader
 
     def forwarded(self, put: PutEntries) -> PutEntries:
-        """Return the request to pass on: the same one, so that a retry elsewhere is recognized."""
+        """Return the request to forward: ``put`` unchanged, so that retries are recognized."""
         return put
 
     def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
@@ -99,7 +100,7 @@ class ClientRules:
         return consistency is Consistency.LOCAL
 
     def may_use_lease(self, consistency: Consistency) -> bool:
-        """Return whether a read may rest on clocks.
+        """Return whether a read may rely on clocks.
 
         Only reads that asked for it may (PROTOCOL rule 9).
         """
@@ -111,7 +112,7 @@ class ClientRules:
         return now
 
     def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
-        """Return how long a lease lasts that rests on a promise of ``promise`` nanoseconds.
+        """Return the length of a lease that is based on a promise of ``promise`` nanoseconds.
 
         It must end before a promise that was made after it began, even on a clock that is faster by
         the maximum drift d: l (1 + d) < p (Ongaro 2014, 6.4.1).
@@ -126,20 +127,22 @@ class ClientRules:
         return commit.term == term
 
     def read_index(self, commit: LogIndex, applied: LogIndex) -> LogIndex:
-        """Return the index that must be applied before a read is answered: all that is committed
-        when the leader knows what is (Ongaro 2014, 6.4)."""
+        """Return the index that must be applied before a read is answered: the commit point, once
+        the leader knows it (Ongaro 2014, 6.4).
+        """
         del applied
         return commit
 
     def reads_end_with_leadership(self) -> bool:
         """Return whether waiting reads are given up when leadership ends.
 
-        They always are, because what was noted for them may be older than what the next leader
+        They always are, because their read index may be older than the writes that the next leader
         acknowledges.
         """
         return True
 
     def is_confirmation(self, answer: Message, term: Term) -> bool:
-        """Return whether the node that sent ``answer`` was in the leader's term when it did
-        (PROTOCOL D7)."""
+        """Return whether the node that sent ``answer`` was in the leader's term when it answered
+        (PROTOCOL D7).
+        """
         return answer.term == term

@@ -57,7 +57,7 @@ OPERATION_TIMEOUT: Final = Nanos(5_000_000_000)
 BACKOFF_MIN: Final = Nanos(10_000_000)
 BACKOFF_MAX: Final = Nanos(320_000_000)
 NO_TERM: Final = Term(0)
-"""The term in messages of clients, which are in none."""
+"""The term in messages from clients, which have no term."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,16 +137,17 @@ class SessionTimeouts:
 
 
 class Retries(Enum):
-    """The transmissions that a client repeats.
+    """The policy on which requests a client retries.
 
     Either way a refused request goes to the next node, because it was not executed.
     """
 
     NONE = "none"
-    """Nothing else: a transmission of unknown fate ends the operation, at once if the connection
-    broke, otherwise at its deadline."""
+    """Retry only refused requests. A transmission of unknown fate ends the operation: at once if
+    the connection broke, otherwise at its deadline.
+    """
     EXACTLY_ONCE = "exactly-once"
-    """Requests that may have been executed, too, with the same identity (law 5)."""
+    """Also retry requests that may have been executed, under the same identity (law 5)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,7 +171,7 @@ class ClientSession:
     """The session of one client, which is one logical process for its whole life.
 
     Every operation begins at ``contact``, even if the leader is known: a client that moved to the
-    leader for good would never ask a node that wrongly believes to lead. Clients that roam or
+    leader for good would never ask a node that wrongly believes that it leads. Clients that roam or
     follow change their contact. The caller must obey effects in order.
     """
 
@@ -336,7 +337,7 @@ class ClientSession:
     def _refused_for_good(
         self, operation: _Operation, request: RequestId, problem: str, now: Nanos
     ) -> tuple[SessionEffect, ...]:
-        """End the operation, unless an earlier transmission may yet be executed: no retry helps."""
+        """End the operation, as no retry can help, unless an earlier attempt may take effect."""
         operation.unsettled.discard(request)
         if operation.lost or operation.unsettled:
             return self._refused(request, problem, None, now)
@@ -380,7 +381,7 @@ class _Operation:
     """The operation in progress.
 
     ``unsettled`` has the transmissions that may have been executed as far as we know. ``lost`` says
-    that a leader accepted one, which no later refusal of it undoes. ``awaited`` is the latest
+    that a leader accepted a transmission; no later refusal changes that. ``awaited`` is the latest
     transmission while its attempt lasts, and ``None`` during a pause; ``target`` is then the next
     node.
     """

@@ -52,23 +52,23 @@ class NodeConfig:
             leader in its majority without contact. A node campaigns after a random time between
             this and ``election_timeout_max_ns`` (PROTOCOL D6).
         heartbeat_interval_ns: Time between two rounds of gossip.
-        fanout: Number of random peers that get each round; all get it if there are no more.
+        fanout: Number of random peers that get each round (all peers, if there are fewer).
         pull_wait_ns: How long a source may hold back an answer while it has no news.
         commit_news_delay_ns: How long a source delays news of the commit point alone, so that
             entries can travel with it.
         entries_max: Number of entries in one answer to a pull.
         batch_bytes_max: Approximate size of the entries in one answer to a pull, which always holds
             at least one: a backlog must not outgrow what a message can hold.
-        request_timeout_ns: When a request counts as lost, counted from the time for which its
-            answer may be held back.
+        request_timeout_ns: Time after which a request counts as lost, in addition to the time for
+            which its answer may be held back.
         clock_drift_max_ppm: How many millionths one node's clock may gain on another's. Only lease
             reads depend on it.
         suspicion_intervals: A node is suspected to be down after this many heartbeat intervals
             without news of it, direct or through others.
         indirect_probes: Number of nodes that are asked to probe a suspected node before it counts
             as unreachable; with 0, suspicion is enough.
-        heartbeats: See ``Heartbeats``. Plain ones need the star, because positions would not travel
-            up a chain.
+        heartbeats: See ``Heartbeats``. Plain heartbeats need ``Shape.STAR``, because positions
+            would not travel up a chain.
         shape: See ``Shape``.
         children_max: How many nodes should pull from one node; ``None`` means any number.
         depth_max: How many steps a node should be from the leader at most; ``None`` means any

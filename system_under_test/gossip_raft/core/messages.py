@@ -87,7 +87,7 @@ class HeartbeatReply:
 
 @dataclass(frozen=True, slots=True)
 class RequestVote:
-    """RequestVoteRPC. ``term`` is the one to be elected in (own term + 1 for a pre-vote).
+    """RequestVoteRPC. ``term`` is the term of the election (own term + 1 for a pre-vote).
 
     ``transfer`` says that the leader itself asked for the election, after giving up its lease.
     """
@@ -326,7 +326,7 @@ class LogEntries:
 
 @dataclass(frozen=True, slots=True)
 class NotLeader:
-    """The request was definitely not executed; ``leader`` is a hint whom to ask."""
+    """The request was definitely not executed; ``leader`` suggests which node to ask."""
 
     leader: NodeId | None
 
@@ -414,11 +414,11 @@ class Message(NamedTuple):
 
     1. ``request`` is chosen by the asker and unique for that source (nodes number from incarnation
        * 2**32 + 1, in 64 bits). A reply repeats it.
-    2. ``term`` and ``gossip`` are those of the departure, and durable, even if the body was written
-       earlier. Clients send term 0 and no gossip, and get no gossip.
+    2. ``term`` and ``gossip`` show the sender's durable state when the message left, even if the
+       body was written earlier. Clients send term 0 and no gossip, and get no gossip.
     3. ``gossip`` holds the sender's own record, and those of its map that the target is not known
        to have. ``digest`` begins with the sender's own. A heartbeat has the digests of the whole
-       map; its answer has those that are news, and always what is known of the target.
+       map; its answer has the newer digests, and always the digest of the target's record.
     4. ``hears`` says whether the sender has recently heard the target directly.
     """
 

@@ -84,7 +84,7 @@ class Node:
        and calls ``persisted`` and ``apply`` where the effects say so.
     2. The host calls ``take_ready`` again until one ``is_last``.
     3. ``now`` never goes back.
-    4. After an ``InvariantViolation`` the node is beyond use: none of its effects may be obeyed.
+    4. After an ``InvariantViolation`` the node is unusable: none of its effects may be obeyed.
     """
 
     def __init__(
@@ -115,7 +115,7 @@ class Node:
         self._handed_over = state.applied
         self._log_seen: tuple[LogIndex, Position | None] = (LogIndex(0), None)
         self._told: tuple[Term, Position] | None = None
-        """The term and the end of the log that others were told last."""
+        """The term and the end of the log that were last reported to other nodes."""
 
     @property
     def status(self) -> Status:
@@ -141,7 +141,7 @@ class Node:
 
     @property
     def peers(self) -> tuple[NodeId, ...]:
-        """Return the other members, and for a non-member also those of its configuration."""
+        """Return the other members; if this node is not a member, also the configured members."""
         return self._state.peers
 
     @property
@@ -170,7 +170,7 @@ class Node:
     # --- in --------------------------------------------------------------------
 
     def step(self, message: Message, now: Nanos) -> None:
-        """Handle one message. What follows from it is in the next ``Ready``.
+        """Handle one message. Its effects are in the next ``Ready``.
 
         Raises:
             InvariantViolation: See law 4.
@@ -204,7 +204,7 @@ class Node:
     def apply(self, entry: Entry, *, stops: bool = False) -> None:
         """Execute a committed entry. The answers to clients are in the next ``Ready``.
 
-        ``stops`` says that the node only finishes what it has begun.
+        ``stops`` says that the node is shutting down, and only finishes what it has begun.
         """
         state = self._state
         assert entry.index == state.applied + 1 <= state.commit, f"applied out of order: {entry}"
@@ -225,7 +225,7 @@ class Node:
     # --- out -------------------------------------------------------------------
 
     def take_ready(self) -> Ready:
-        """Return what is to be done now; the result is false if that is nothing."""
+        """Return the effects to obey now; the result is falsy if there are none."""
         state, outbox = self._state, self._state.outbox
         self._proceed()
         wake_at = min(
@@ -254,7 +254,7 @@ class Node:
     def _proceed(self) -> None:
         """Let every part do what it may do by now.
 
-        Pulling comes last, because a pull states how things stand when it leaves.
+        Pulling comes last, because a pull must report the node's state at the time it leaves.
         """
         state = self._state
         applied, last = self._log_seen
@@ -289,7 +289,7 @@ class Node:
         """Replace our state with a snapshot that was pulled.
 
         Raises:
-            MalformedImage: Nothing has changed.
+            MalformedImage: The image cannot be decoded; the state is unchanged.
         """
         self._machine.restore(snapshot.image)
         self._state.install_snapshot(snapshot)
@@ -298,7 +298,7 @@ class Node:
     def _sealed(
         self, sends: list[tuple[str, RequestId, Body]], told: list[TraceEvent]
     ) -> tuple[Message, ...]:
-        """Return ``sends`` in envelopes that state how things stand at departure.
+        """Return ``sends`` in envelopes that carry this node's state at departure.
 
         The events that record what these messages reveal are added to ``told``.
         """

@@ -1,6 +1,6 @@
 """Every decision of the protocol, one small method each, with its source.
 
-Those about clients' requests are in ``client_rules``.
+Decisions about clients' requests are in ``client_rules``.
 
 The node decides here and nowhere else, so a planted bug (``mutants``) is a subclass that overrides
 a method. No method keeps state or changes an argument.
@@ -61,8 +61,9 @@ class Rules(ClientRules):
         return seen > term
 
     def steps_down(self, message: Message, *, leads: bool) -> bool:
-        """Return whether a leader or candidate gives up its role for the new term that
-        ``message`` told it of (PROTOCOL rule 3)."""
+        """Return whether a leader or candidate gives up its role on learning of a new term from
+        ``message`` (PROTOCOL rule 3).
+        """
         del message, leads
         return True
 
@@ -129,7 +130,7 @@ class Rules(ClientRules):
     def is_bound(self, request: RequestVote, now: Nanos, promised_until: Nanos) -> bool:
         """Return whether a promise forbids us to vote now.
 
-        A leader may rest its lease on that promise, unless it gave up the lease itself.
+        A leader may base its lease on that promise, unless it gave up the lease itself.
         """
         return now < promised_until and not request.transfer
 
@@ -154,7 +155,7 @@ class Rules(ClientRules):
         return votes >= self.quorum_size(members)
 
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
-        """Draw an election timeout, anew each time so that split votes do not repeat (Raft 5.2)."""
+        """Draw a fresh election timeout, so that split votes do not repeat (Raft 5.2)."""
         # The same as ``rng.randint``, only faster: it is drawn whenever the leader is heard.
         span = longest - shortest + 1
         drawn = rng.getrandbits(span.bit_length())
@@ -214,7 +215,7 @@ class Rules(ClientRules):
         return record.term == term and record.leader == record.node
 
     def has_stepped_down(self, record: GossipRecord) -> bool:
-        """Return whether the leader that we know leads no longer, as its new record says."""
+        """Return whether the new record of our leader says that it no longer leads."""
         return record.leader != record.node
 
     def is_contact(self, record: GossipRecord | None, term: Term, *, hears: bool) -> bool:
@@ -230,7 +231,7 @@ class Rules(ClientRules):
         )
 
     def is_asked_directly(self, silent: Nanos, election_timeout: Nanos) -> bool:
-        """Return whether the leader sends a heartbeat to a voter that was ``silent`` for so long.
+        """Return whether the leader sends a heartbeat to a voter that was ``silent`` this long.
 
         It does after half a timeout: gossip meets peers in a random order, and may miss one for a
         whole timeout (PROTOCOL D6, D9).
@@ -240,14 +241,15 @@ class Rules(ClientRules):
     # --- gossip ----------------------------------------------------------------
 
     def merge_records(self, old: GossipRecord, new: GossipRecord) -> GossipRecord:
-        """Return the newer record, as a whole: a mixture would state what never was
-        (PROTOCOL D8.2)."""
+        """Return the newer record, as a whole: a mixture would describe a state that never existed
+        (PROTOCOL D8.2).
+        """
         if (new.incarnation, new.counter) > (old.incarnation, old.counter):
             return new
         return old
 
     def retelling_is_news(self) -> bool:
-        """Return whether a record that is told again proves that its owner still lives.
+        """Return whether hearing a known record again proves that its owner is still alive.
 
         It does not (PROTOCOL D8.3). The node asks this only once in its life, to save time: most
         gossip is known already.
@@ -280,8 +282,8 @@ class Rules(ClientRules):
     ) -> NodeId | None:
         """Return the node to pull from, or ``None`` (PROTOCOL D3).
 
-        That is the leader, if possible. Otherwise it is a node strictly ahead of us: of those that
-        are fresh the nearest, and of these the one with the fewest children.
+        That is the leader, if possible. Otherwise it is a node strictly ahead of us: the nearest
+        fresh node, with ties going to the node with the fewest children.
 
         Args:
             own_last: The end of our log.
@@ -305,7 +307,7 @@ class Rules(ClientRules):
         children = {r.node: sum(c.source == r.node for c in candidates) for r in fresh}
 
         def worth(record: GossipRecord) -> tuple[int, int, Position, NodeId]:
-            # Distances count in powers of two: where they hardly differ, the children decide.
+            # Round distances to powers of two, so that the number of children breaks near ties.
             distance = distances.get(record.node, Nanos(0)).bit_length()
             return -distance, -children[record.node], record.last, record.node
 
@@ -315,7 +317,7 @@ class Rules(ClientRules):
         """Return whether a source is so much nearer than the current one that a change is worth it.
 
         Its round trip is less than half as long, and shorter by at least ``GAIN_MIN``: with smaller
-        gains, estimates that waver would cause one change after another (PROTOCOL D3).
+        gains, fluctuating estimates would cause one change after another (PROTOCOL D3).
         """
         return (
             distance is not None
@@ -340,7 +342,7 @@ class Rules(ClientRules):
         return most if usual is None else min(max(usual, least), most)
 
     def has_room_for_child(self, others: int, children_max: int | None) -> bool:
-        """Return whether a node that ``others`` pull from may get one more child (PROTOCOL D3)."""
+        """Return whether a node with ``others`` children may get one more (PROTOCOL D3)."""
         return children_max is None or others < children_max
 
     def may_chain_at(self, depth: int, depth_max: int | None) -> bool:
@@ -371,8 +373,7 @@ class Rules(ClientRules):
     def ends_wait(self, asked: Position, last: Position, asker: Term, term: Term) -> bool:
         """Return whether to answer a pull that is held back.
 
-        We do as soon as our log ends otherwise than the puller's, or the puller is in another term
-        than we are.
+        We do as soon as our last position or our term differs from the puller's.
         """
         return last != asked or term != asker
 
@@ -391,7 +392,7 @@ class Rules(ClientRules):
         return entries_max, bytes_max
 
     def entries_taken(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
-        """Return the entries to append, unchanged: their identity is their leader's (Raft 5.3)."""
+        """Return the entries to append, unchanged: only a leader defines them (Raft 5.3)."""
         return entries
 
     def accepts_pulled_entries(
@@ -474,8 +475,9 @@ class Rules(ClientRules):
         return there
 
     def answers_in_snapshot(self, answers: Mapping[ClientId, Answer]) -> Mapping[ClientId, Answer]:
-        """Return the answers that a snapshot stores: all, because a request may be repeated
-        after it (PROTOCOL rules 10 and 11)."""
+        """Return the answers that a snapshot stores: all, because a request may be repeated after
+        the snapshot (PROTOCOL rules 10 and 11).
+        """
         return answers
 
     def installs_snapshot(self, snapshot: Position, commit: LogIndex) -> bool:

@@ -79,7 +79,7 @@ class Outbox:
 
     def begin(self, incarnation: Incarnation) -> None:
         """Number requests from the first number of ``incarnation`` on."""
-        # An answer to an earlier life must not pass for one to this life.
+        # An answer to a request of an earlier incarnation must not match a current request.
         self._next = incarnation * REQUESTS_PER_INCARNATION + 1
 
     def ask(self, target: str, body: Body) -> RequestId:
@@ -100,9 +100,9 @@ class NodeState:
     3. ``term``, ``vote``, ``log`` and ``snapshot`` are on disk once the next ``take_persist`` has
        been obeyed, and no message leaves before.
     4. ``log.base.index`` <= ``snapshot.position.index`` <= ``applied``.
-    5. ``membership`` is the one in force: the latest in the log, committed or not
-       (Ongaro 2014, 4.1). ``peers`` are all other members; for a node that is not a member, also
-       those of its configuration.
+    5. ``membership`` is the one in force: the latest in the log, committed or not (Ongaro 2014,
+       4.1). ``peers`` are all other members; for a node that is not a member, they also include the
+       configured members.
     """
 
     def __init__(
@@ -305,7 +305,7 @@ class NodeState:
         self._replace_snapshot(snapshot)
 
     def install_snapshot(self, snapshot: Snapshot) -> None:
-        """Take over another node's snapshot, as if its entries were applied all at once.
+        """Install another node's snapshot, as if its entries were applied all at once.
 
         The snapshot is committed, so the node may act upon it immediately; nothing leaves before it
         is on disk. If the log holds the snapshot's last entry, the entries after it stay. Otherwise
@@ -417,7 +417,7 @@ class NodeState:
         return Persist(hard, truncate_from, entries, snapshot, compact_to)
 
     def persisted_event(self) -> Persisted:
-        """Return the trace event for the end of the write that has just been taken."""
+        """Return the event to record once the write from ``take_persist`` is durable."""
         last = self.log.last
         return Persisted(term=self.term, vote=self.vote, last_term=last.term, last_index=last.index)
 

@@ -87,7 +87,7 @@ class Enqueue:
 
 @dataclass(frozen=True, slots=True)
 class Dequeue:
-    """A command that removes the first element of the queue at ``key`` and answers it.
+    """A command that removes the first element of the queue at ``key`` and returns it.
 
     An empty queue returns no value.
     """
@@ -245,8 +245,8 @@ class Snapshot:
     """The state that results from all entries up to ``position`` (PROTOCOL rule 11).
 
     ``log_digest`` is the chained digest of those entries (see ``core.log.digest``). ``image`` is
-    the state machine with its sessions in a canonical encoding: equal positions, equal bytes.
-    ``membership`` is the one in force at ``position``.
+    the state machine with its sessions in a canonical encoding, so equal positions give equal
+    bytes. ``membership`` is the one in force at ``position``.
     """
 
     position: Position

@@ -85,7 +85,7 @@ MISSED: Final[Mapping[str, str]] = MappingProxyType(
         " earlier mixture of runs showed it once.",
     }
 )
-"""Bugs that random hunts have not found: why, and what would show them. Directed schedules do."""
+"""Bugs that only directed schedules show: why random hunts miss them, and what they would need."""
 
 EXPLORED: Final[Mapping[str, int]] = MappingProxyType(
     {
@@ -95,4 +95,4 @@ EXPLORED: Final[Mapping[str, int]] = MappingProxyType(
         "source-guard": 6,
     }
 )
-"""Those of them that `hearsay explore --bug` finds: the number of steps of a shortest schedule."""
+"""The ``MISSED`` bugs that `hearsay explore --bug` finds, with the steps of a shortest schedule."""

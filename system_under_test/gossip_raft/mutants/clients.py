@@ -149,7 +149,7 @@ class AnswersByIndex(Rules):
 class ReadsBeforeOwnCommit(Rules):
     """A new leader answers reads before it has committed an entry of its term.
 
-    Mechanism: its commit index may be older than what the leader before acknowledged
+    Mechanism: its commit index may be older than what the previous leader acknowledged
         (Ongaro 2014, 6.4).
     Seen: M19 (etcd issue 7331; TiKV pull request 9239).
     Needs: an election, and a read right after it.
@@ -164,9 +164,9 @@ class ReadsBeforeOwnCommit(Rules):
 class ReadsWhatIsApplied(Rules):
     """A new leader knows what is committed, and answers reads from what it has applied.
 
-    Mechanism: it waits until an entry of its term is committed, as it must, but then takes another
-        index than the one that it has checked. For a moment that is below what the leader before it
-        acknowledged.
+    Mechanism: it waits until an entry of its term is committed, as it must, but then reads at the
+        applied index instead of the commit index. For a moment that is below what the previous
+        leader acknowledged.
     Seen: N18 (TiKV pull request 9240; Redpanda pull request 10921).
     Needs: an election, and a read that arrives right after it.
     Revealed by: stale reads.
@@ -180,8 +180,8 @@ class ReadsWhatIsApplied(Rules):
 class ReadsOutliveLeadership(Rules):
     """A deposed leader goes on with a read that it has begun, once it leads again.
 
-    Mechanism: the read asked how far is committed while another leader was at work already. The
-        answer is used although the leader has changed twice since.
+    Mechanism: the read noted the commit index when another leader was already active. That index is
+        used although the leader has changed twice since.
     Seen: N12 (etcd issue 20418).
     Needs: a leader that is paused or cut off while another is elected, and is elected again soon.
     Revealed by: stale reads.

@@ -18,8 +18,8 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 class CommitsAlone(Rules):
     """The leader commits what it holds itself, without waiting for a majority.
 
-    Mechanism: the quorum is taken of the positions that were counted, not of the members, which is
-        the extreme form of an off-by-one quorum.
+    Mechanism: the quorum is computed from the positions that were counted, not from the members,
+        which is the extreme form of an off-by-one quorum.
     Seen: S03 (the original implementation), M10.
     Needs: a leader that is killed or cut off after an acknowledgement, and comes back.
     Revealed by: lost writes; a committed entry truncated; two entries committed at one index.
@@ -105,7 +105,8 @@ class CommitsUncompared(Rules):
     """The node believes a commit point that its log is long enough for.
 
     Mechanism: a former leader has a tail of its own. The commit point of its successor arrives
-        before the two logs were compared, and lies within that tail, which so counts as committed.
+        before the two logs were compared, and lies within that tail, which therefore counts as
+        committed.
     Seen: N11 (rabbitmq/ra pull request 508).
     Needs: a deposed leader with a tail of its own that hears gossip before it has rolled back.
     Revealed by: state-machine safety; the node stops, since it would have to truncate below its

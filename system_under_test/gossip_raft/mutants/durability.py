@@ -195,8 +195,8 @@ class TruncationNotSynced(_Around):
 class TornTailAccepted(_Around):
     """The node treats a partly written record as a whole one.
 
-    Mechanism: a write is not atomic, and no checksum tells (Pillai et al., OSDI 2014). Here the
-        last entry is at first on disk without its commands.
+    Mechanism: a write is not atomic, and no checksum reveals that (Pillai et al., OSDI 2014). Here
+        the last entry is at first on disk without its commands.
     Seen: R03.
     Needs: a crash in the middle of a write.
     Revealed by: a log that the node never had; log matching.
@@ -239,7 +239,7 @@ class SnapshotInPlace(_Around):
 class ForgetsTheWipe(_Around):
     """The node does not notice that its disk was lost.
 
-    Mechanism: nothing tells a node that starts empty from one that never held anything, so it votes
+    Mechanism: nothing distinguishes a wiped node from one that never held anything, so it votes
         again in terms in which it had voted, and counts towards quorums.
     Seen: S32 (the original implementation).
     Needs: a wiped disk.
@@ -256,8 +256,8 @@ class VotesInTwoSteps(_Around):
 
     Mechanism: a crash between them leaves the new term with the candidate of the old one. When that
         candidate asks again, the node mistakes it for a repetition of a vote that it has given, and
-        grants it without a look at the log. A repetition may be granted so, and two writes do no
-        harm by themselves: the bug is in both together.
+        grants it without a look at the log. Granting a repetition unchecked and writing in two
+        steps are each harmless: the bug is their combination.
     Seen: N01 (hashicorp/raft issue 661).
     Needs: a crash between two writes, and a candidate that campaigns twice.
     Revealed by: leader completeness; lost writes.
@@ -301,9 +301,9 @@ class GrantsRepetitions(Rules):
 class DeletesTheUnnamed(ForgetsTheWipe):
     """The node whose metadata is damaged deletes all data that the rest does not name.
 
-    Mechanism: damaged metadata is taken for empty metadata, in which no data has a name, so all of
-        it looks like something left over. The node goes on with nothing, and takes part in
-        decisions as before; so damage to a minority of the disks loses what all have acknowledged.
+    Mechanism: damaged metadata is taken for empty metadata, which refers to no data, so all data
+        looks left over. The node goes on with nothing, and takes part in decisions as before; so
+        damage to a minority of the disks loses what all have acknowledged.
     Seen: N15 (NATS issues 7556, found by Jepsen, and 4410).
     Needs: a damaged record and a restart.
     Revealed by: a log shorter than was durable; leader completeness; lost writes.
@@ -320,7 +320,7 @@ class CutsAtDamage(ForgetsTheWipe):
     """The node mistakes damage in the middle of its log for an unfinished write at the end.
 
     Mechanism: everything from the first bad checksum on is cut off, acknowledged or not
-        (Alagappan et al., FAST 2018). If the storage below begins anew after damage instead, the
+        (Alagappan et al., FAST 2018). If the storage below starts over after damage instead, the
         node does not notice that.
     Seen: R04 (Camunda issue 6098).
     Needs: a damaged record and a restart.

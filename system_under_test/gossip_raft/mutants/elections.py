@@ -134,7 +134,7 @@ class KeepsLeading(Rules):
 class HeartbeatSkipsRole(Rules):
     """The leader takes the higher term of a heartbeat, and goes on leading in that term.
 
-    Mechanism: heartbeats are answered beside the main loop, so that a slow disk delays no answer.
+    Mechanism: heartbeats are answered outside the main loop, so that a slow disk delays no answer.
         There the term changes under a request that the main loop is handling, and the entry is
         written with the term of another leader.
     Seen: N03 (hashicorp/raft issue 695, found by Antithesis).

@@ -43,7 +43,7 @@ class ChangesTwiceAtOnce(Rules):
 class CountsTheRemoved(Rules):
     """The leader counts every node that answers, member or not.
 
-    Mechanism: quorums are taken of the nodes heard, not of the membership in force.
+    Mechanism: quorums are computed from the nodes heard, not from the membership in force.
     Seen: R13 (hashicorp/raft pull request 476).
     Needs: a removed node that still runs, and a partition.
     Revealed by: the commit rule; leader completeness; lost writes.

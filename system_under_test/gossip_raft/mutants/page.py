@@ -41,7 +41,7 @@ a `claim` of the story, such as "there is a leader" |
 | steps | faults and operations in the smallest simulated run that shows it (`mutants/shrunk/`) |
 
 Random runs found {random} of {all} bugs (`hearsay zoo`, 2026-11-28), and the directed schedules
-show all {all}. Three of four random runs have what the bug needs, as a person would choose who
+show all {all}. Three of four random runs have what the bug needs, as if chosen by a person who
 suspects such a bug ([exploration](exploration.md#hunting-a-certain-bug)); the fourth is drawn
 without that. A run counts only if the same run of correct nodes is valid. If two hunts miss a bug,
 the third is not made. One live run of 10 s for each bug found 22 of the 37 that are looked for live
@@ -79,7 +79,7 @@ _ELSEWHERE = """\
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hunted:
-    """The result of random runs against one bug: medians over ``hunts``; ``caught`` found it."""
+    """The medians over ``hunts`` random hunts for one bug, of which ``caught`` found it."""
 
     hunts: int
     caught: int
@@ -101,7 +101,7 @@ def zoo_page(
 
     Args:
         steps: The number of steps in the shrunk run of each bug that has one.
-        hunted: What random runs made of each bug.
+        hunted: The result of the random hunts for each bug.
         not_live: For each bug that is not hunted in live clusters, the reason.
     """
     most = max((one.hunts for one in hunted.values()), default=0)

@@ -179,10 +179,10 @@ class UnlimitedBatches(Rules):
 class TrustsOldMatch(Rules):
     """The source goes on where a pull stood that it held back, although its own log was replaced.
 
-    Mechanism: a deposed leader still has somebody to serve, and wakes when there are more entries.
-        It does not compare the logs again, and sends the new leader's entries and commit point as
-        if they continued what it gave out as a leader. (In Raft it sends them in its old term, so
-        that the follower believes that it leads.)
+    Mechanism: a deposed leader still holds a follower's pull, and wakes when there are more
+        entries. It does not compare the logs again, and sends the new leader's entries and commit
+        point as if they continued what it gave out as a leader. (In Raft it sends them in its old
+        term, so that the follower believes that it leads.)
     Seen: N02 (hashicorp/raft).
     Needs: five nodes; a leader that is deposed and catches up with its successor, while a follower
         that knows nothing of that waits for it.

@@ -125,7 +125,7 @@ def _backwards(command: LogCommand) -> LogCommand:
 
 
 def _without_lost(command: LogCommand, later: set[str]) -> LogCommand:
-    """Drop the appends to lists in ``later``, and add the lists of the others to it."""
+    """Drop appends to the keys in ``later``, and add the keys of all other appends to ``later``."""
     if isinstance(command, Append):
         is_lost = command.key in later
         later.add(command.key)

@@ -20,7 +20,7 @@ class AsksBeforeSync(Rules):
         while no term can come twice.
     Seen: N06 (etcd/raft issue 551).
     Needs: a candidate that crashes after it has asked, and a late answer.
-    Revealed by: a position that is told before it is on disk; a leader that lacks what is
+    Revealed by: a position that is reported before it is on disk; a leader that lacks what is
         committed.
     """
 
@@ -35,11 +35,11 @@ class AsksBeforeSync(Rules):
 class TakesAdoptionForVote(Rules):
     """The node votes for a candidate as soon as it adopts the candidate's term.
 
-    Mechanism: term and vote are one value, and whoever sees a higher one takes it over before it
+    Mechanism: term and vote are one value, and whoever sees a higher one adopts it before it
         compares the logs. Its answer shows the candidate's own value, which passes for a vote. The
         pre-vote still compares the logs, so this matters only if entries come in between.
     Seen: N09 (openraft pull request 1220, databend pull request 16175).
-    Needs: a contested election, while the leader before still commits.
+    Needs: a contested election, while the previous leader still commits.
     Revealed by: leader completeness; lost writes.
     """
 

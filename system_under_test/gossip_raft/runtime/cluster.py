@@ -138,7 +138,7 @@ class NodeProcess:
         return self._process.running
 
     async def start(self, *, rebuild: bool = False) -> Started:
-        """Start the node; return when it serves. If it runs already, return what it said then.
+        """Start the node; return when it serves. If it already runs, return its start report.
 
         ``rebuild`` allows it to find its data lost or damaged, and to fetch them from the others.
 
@@ -171,8 +171,8 @@ class NodeProcess:
     async def impose(self, condition: MachineCondition) -> Evidence:
         """Make ``condition`` hold until it is lifted, even if the node is started again meanwhile.
 
-        Return what a wrong clock shows then. Return empty evidence for other conditions, and if the
-        node is paused or does not run.
+        For a clock condition, return how far the clock is now off. Return empty evidence for other
+        conditions, and if the node is paused or does not run.
         """
         self._conditions.append(condition)
         told = await self._suffer(Impose(condition))
@@ -231,7 +231,7 @@ class NodeProcess:
             await self._process.ended()
 
     async def crash_at(self, moment: Moment, count: int) -> None:
-        """Make the node end by itself right before the ``count``-th such effect, from 1."""
+        """Make the node crash right before its ``count``-th such effect, counted from 1."""
         self._is_to_end = True
         await self._suffer(CrashAt(moment, count))
 
@@ -248,7 +248,7 @@ class NodeProcess:
         The node may end because of the command, or have been about to end.
         """
         if not self.running:
-            await self._process.ended()  # Its end is reported or not, as was expected until now.
+            await self._process.ended()  # Report its death, if due, before ``may_end`` changes.
         self._process.may_end(may=self._may_end)
         if self.running:
             with contextlib.suppress(ProcessFailed):

@@ -10,7 +10,7 @@
      "tls": {"directory": "certificates"}}
 
 ``gateway``, ``timing``, ``topology`` and ``tls`` are optional. ``tls`` turns on mutual TLS on all
-links, with the certificates in that directory, which is relative to the file's.
+links, with the certificates in that directory, which is relative to the configuration file.
 
 A node may also have ``"metrics": {"address": "127.0.0.1:9001"}``, where Prometheus finds its
 metrics.
@@ -84,7 +84,7 @@ class Configuration:
         addresses: Where each node listens, as the reader of this file reaches it; port 0 means any.
         metrics: Where nodes serve their metrics, for those that do.
         members: The first voters of the cluster; ``None`` if all nodes are.
-        timing, topology: These sections as they stand in the file.
+        timing, topology: These sections as written in the file.
     """
 
     file: Path

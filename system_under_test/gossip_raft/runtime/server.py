@@ -54,7 +54,7 @@ class NodeServer:
     """Runs ``node`` on ``directory`` until it is asked to stop or breaks down.
 
     ``mutant`` makes it a wrong variant from the bug zoo. ``rebuild`` allows the directory to be
-    empty or damaged: then the node starts anew, and fetches its data from the others. ``trouble``
+    empty or damaged: then the node starts empty, and fetches its data from the others. ``trouble``
     holds the faults of the node's clock, files and ports; the trace is still written with the right
     time.
     """
@@ -97,7 +97,8 @@ class NodeServer:
             owner,
             self._break_down,
             on_full=self._on_full,
-            # More than any earlier incarnation, which counted starts or began with an older time.
+            # This exceeds every earlier incarnation: those counted up from 0 or from an earlier
+            # time.
             rebuild_as=Incarnation(seconds_since_1970()) if rebuild else None,
             files=None if trouble is None else trouble.files,
         )
@@ -136,7 +137,8 @@ class NodeServer:
         recorder: Recorder = LoggedRecorder(self._recorder)
         if self._node not in configuration.metrics:
             return self._network, storage, recorder
-        # Imported here because it takes a tenth of a node's start, and most nodes serve no metrics.
+        # Imported here because it takes a tenth of a node's startup time, and most nodes serve no
+        # metrics.
         from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import (  # noqa: PLC0415
             Observation,
         )

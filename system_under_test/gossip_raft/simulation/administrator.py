@@ -24,9 +24,10 @@ LOOK_AGAIN_NS: Final = 50 * MS
 
 
 class Administrator:
-    """A client for changes of the cluster. Time passes, and the world goes on, inside of ``ask``.
+    """A client for cluster changes. The simulation keeps running while ``ask`` waits.
 
-    Its requests pass all faults of links, as those of the live one do; ``deliver`` hands them over.
+    Its requests bypass all link faults, like those of the live administrator: ``deliver`` hands
+    them straight to a node.
     """
 
     def __init__(

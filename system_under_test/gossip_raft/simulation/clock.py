@@ -19,7 +19,7 @@ class SimulatedClock:
         self._scheduler = scheduler
         self._wrong = WrongClock(offset, drift_ppm)
         self.on_change: Callable[[], None] = lambda: None
-        """Called when the clock is set or changes its rate, so that wake-ups are planned anew."""
+        """Called when the clock is set or changes its rate, so that wake-ups are rescheduled."""
 
     def now(self) -> Nanos:
         return self._wrong.show(self._scheduler.now)

@@ -50,7 +50,7 @@ FINISH_MAX_NS: Final = 3_000 * MS
 """How long a node that is asked to end may take to finish what it has begun."""
 LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
-"""How much likelier than other rare things a crash after a start is, as there are few starts."""
+"""The factor on ``rare`` for a crash right after a start, which makes up for starts being few."""
 Trace = list[tuple[Nanos, TraceEvent]]
 """The events of one node over all its lives, in its own order, with the world's time."""
 STREAM = Callable[[str], random.Random]
@@ -135,7 +135,7 @@ class SimulatedCluster:
         self.clocks: Final = {node: self._clock(node, clocks) for node in self.nodes}
         self.traces: Final = {node: Trace() for node in self.nodes}
         self.repairs: Final[dict[NodeId, list[str]]] = {node: [] for node in self.nodes}
-        """By node, the problems that it found on its disk when it started."""
+        """For each node, the problems that it found on its disk when it started."""
         self.lives: Final[dict[NodeId, Life]] = {}
         self._restarts: dict[NodeId, Life] = {}
         self._administrator = Administrator(self.scheduler, self._leader, self._reach)
@@ -149,7 +149,7 @@ class SimulatedCluster:
         return clock
 
     def _life(self, node: NodeId) -> Life:
-        """Return the life that ``node`` leads now."""
+        """Return the current life of ``node``."""
         return self.lives[node]
 
     def client(
@@ -176,7 +176,7 @@ class SimulatedCluster:
         self.network.forget(name)
 
     def redraw(self) -> None:
-        """Give the nodes that run new random numbers, drawn from the stream "nodes"."""
+        """Give every node's random generator a new seed from the stream "nodes"."""
         for life in self.lives.values():
             life.rng.seed(self._rng.getrandbits(64))
 
@@ -325,7 +325,7 @@ class SimulatedCluster:
         hindered = self.disks[node].lift(condition)
         self._tell_whether_full(node)
         if condition == Full() and self.lives[node].alive:
-            # A node that knows this does not even try to write.
+            # A node that knows that its disk is full does not even try to write.
             return Evidence("the node noticed the full disk and refused writes", effect=True)
         return Evidence(f"slowed or failed {hindered:,} file operations", hindered > 0)
 
@@ -388,7 +388,7 @@ class SimulatedCluster:
 
     def _begin_life(self, node: NodeId) -> None:
         settings: dict[str, Any] = dict(self._options.node)
-        # A plan has the names of these values, as every file does.
+        # A plan stores these enum values as strings.
         for name, kind in (("heartbeats", Heartbeats), ("shape", Shape)):
             if name in settings:
                 settings[name] = kind(settings[name])

@@ -1,4 +1,4 @@
-"""Tell what happened on the links of a simulated network, and whether conditions had an effect."""
+"""Report what happened on simulated links, and whether conditions had an effect."""
 
 from __future__ import annotations
 

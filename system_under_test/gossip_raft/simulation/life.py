@@ -104,7 +104,7 @@ class Life:
             act(argument)
 
     def finish(self, on_finished: Callable[[], None]) -> None:
-        """Stop the node in order, and call ``on_finished`` then (see ``Host.finish``)."""
+        """Stop the node gracefully, then call ``on_finished`` (see ``Host.finish``)."""
         self._do(lambda: self.host.finish(on_finished))
 
     def end(self) -> None:

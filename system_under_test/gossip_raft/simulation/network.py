@@ -59,10 +59,11 @@ class NetworkOptions:
 
     Attributes:
         latency_min_ns, latency_max_ns: The range from which every link draws its own base latency.
-        jitter: A message takes the base latency and up to this many times more, seldom much more.
+        jitter: A message takes the base latency plus up to this multiple of it; small additions are
+            likelier.
         weather: The weather on all links between nodes, at all times.
-        priorities: Which messages between nodes are late beyond that.
-        entries_bytes_max: A message with entries of more bytes never arrives, as with every
+        priorities: Further delays of messages between nodes, by priority.
+        entries_bytes_max: A message whose entries exceed this size never arrives, as with every
             transport that limits messages; ``None`` means no limit.
     """
 
@@ -118,8 +119,9 @@ class SimulatedNetwork:
         """Link ``nodes`` with each other and with the clients.
 
         ``to_node`` returns the function that delivers to a node, and ``to_clients`` delivers to
-        clients. ``bounce`` tells senders of requests that were visibly turned away. ``rare`` is the
-        probability that something happens to a message that hardly ever does (``_send_strangely``).
+        clients. ``bounce`` notifies the sender of a request that was visibly rejected. ``rare`` is
+        the probability that a message suffers a long delay or starts a burst of losses
+        (``_send_strangely``).
         """
         self._usual = 1.0 - rare
         self._scheduler = scheduler
@@ -262,7 +264,7 @@ class SimulatedNetwork:
             self._transmit(route, message, copies, later + fate.late_ns)
             for overtaken in waiting:
                 impairment.waiting.remove(overtaken)
-                # It may draw less time than the request that is to overtake it, so it gets more.
+                # Delay it further, or it might draw a lower latency and not be overtaken.
                 self._transmit(route, overtaken, 1, later + route.spread + 1)
 
     def _wait_no_more(self, waiting: tuple[Route, Message]) -> None:
@@ -278,7 +280,7 @@ class SimulatedNetwork:
         self._bounce(message, certainly=False)
 
     def _back(self, route: Route, reply: Message) -> Route:
-        """Return the link on which the request came that ``reply`` answers."""
+        """Return the link that carried the request that ``reply`` answers."""
         del route
         asker = reply.target if reply.target in self._routes else CLIENTS
         return self._routes[asker][reply.source]

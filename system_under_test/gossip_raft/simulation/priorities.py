@@ -2,13 +2,13 @@
 
 Probabilistic concurrency testing (Burckhardt, Kothari, Musuvathi & Nagarakatte, ASPLOS 2010) always
 runs the thread with the highest priority that can run. Priorities are random, and at d - 1 random
-points the running thread's falls below all others. A bug that needs only d ordering constraints is
-then found with a probability that can be stated. Ozkan et al. (OOPSLA 2018) do this to chains of
-messages.
+points the running thread's priority falls below all others. A bug that needs only d ordering
+constraints is then found with a probability that can be stated. Ozkan et al. (OOPSLA 2018) do this
+to chains of messages.
 
-Here nothing may wait forever, since nodes watch clocks. Instead, messages of a low priority are
-late, the lower the later. So the guarantee does not carry over, but the bias does: a few senders
-are slow for long, whatever the others do meanwhile, and which ones are slow changes a few times.
+Here nothing may wait forever, since nodes watch clocks. Instead, the lower a message's priority,
+the longer it is delayed. So the guarantee does not carry over, but the bias does: a few senders are
+slow for long, whatever the others do meanwhile, and which ones are slow changes a few times.
 """
 
 from __future__ import annotations

@@ -109,11 +109,12 @@ FAIR: Final = Weather()
 
 
 class Impairment:
-    """What is imposed on a route besides cuts, weather and a first slowness.
+    """The conditions on a route other than cuts, weather and the first uniform ``Slow``.
 
     Attributes:
-        slow: Further delays, each of which is drawn anew for every message.
-        bytes_per_s, free_at: The bandwidth, 0 for any; when the link has sent all it was given.
+        slow: Further delays, each of which is drawn again for every message.
+        bytes_per_s, free_at: The bandwidth, 0 if unlimited; when the link has sent all it was
+            given.
         refuses: Whether all requests are refused.
         connections_max, admitted: How many senders may be connected, and those that are.
         deserted: The senders whose requests are lost, as their connections are half-open.
@@ -224,7 +225,7 @@ class Route:
         waiting = [] if self.impairment is None else self.impairment.waiting
         self._end_burst()
         self._set(())
-        # If they were also returned while they go on waiting, they would arrive twice.
+        # Requests that keep waiting must not be returned, or they would arrive twice.
         wait_on = self.impairment is not None and self.impairment.waiting is waiting
         return [] if self.cut or wait_on else waiting
 
@@ -286,8 +287,8 @@ def _add(
 ) -> None:
     """Add ``condition`` to ``impairment``.
 
-    Its connections are those of ``before``, the last impairment, and if that has none,
-    ``connected``.
+    Connections carry over from ``before``, the previous impairment; if that has none, ``connected``
+    is used.
     """
     match condition:
         case Refused():

@@ -93,15 +93,15 @@ class SimulatedDisk:
         self._fails_next_sync = False
         self.is_full = False
 
-    # --- the port, but for what a life adds ------------------------------------------------
+    # --- the storage port, wrapped by Life -------------------------------------------------
 
     def open(self) -> str:
         """Prepare the disk for a new life, and return what was wrong with it, or "".
 
-        A torn tail is cut off. After any other damage the disk begins anew, with the state of a
+        A torn tail is cut off. After any other damage the disk starts over, with the state of a
         node that knows that it lost its disk.
         """
-        assert self._writing is None, "the life before has not ended"
+        assert self._writing is None, "the previous life has not ended"
         problem = "the last record was incomplete" if self._is_torn else ""
         try:
             state = self._recovered()
@@ -224,7 +224,7 @@ class SimulatedDisk:
         return not (self._is_lost or self._snapshot_is_damaged or None in self._records)
 
     def flip_bit(self) -> Evidence:
-        """Damage something that is durable; return what.
+        """Damage a durable record or the snapshot; return which was hit.
 
         The very last record is spared. Its loss cannot be told from a torn tail
         (``core.log.durable_log``, law 3), so no node can know that it has forgotten something.

@@ -50,7 +50,7 @@ def _timeouts() -> st.SearchStrategy[dict[str, int]]:
 
 
 def weathers() -> st.SearchStrategy[Weather]:
-    """Generate fair weather, or weather that is felt but lets a cluster get on."""
+    """Generate fair weather, or weather mild enough for a cluster to make progress."""
     probability = st.sampled_from((0.0, 0.01, 0.05))
     return st.builds(Weather, loss=probability, duplication=probability, straggling=probability)
 

@@ -25,7 +25,7 @@ from hearsay.system_under_test.gossip_raft.core.types import Position, RequestId
 from hearsay.system_under_test.names import Nanos, NodeId
 
 STRANGERS_MAX: Final = 32
-"""How many nodes that are not members are remembered all the same."""
+"""The maximum number of strangers (nodes that are not members) that a node remembers."""
 
 
 class Gossip:
@@ -48,9 +48,9 @@ class Gossip:
         self._shared = SharedMap(self.records)
         self._heard: dict[NodeId, Nanos] = {}
         self._hears_us: dict[NodeId, bool] = {}
-        """By peer, whether its last message said that it hears us."""
+        """For each peer, whether its last message said that it hears us."""
         self._digests: dict[NodeId, Digest] = {}
-        """By node, the digest of the record that we have, with the greatest beat heard of."""
+        """For each node, the digest of the record that we have, with the greatest beat heard of."""
         self.news = 0
         """How often the records of others, or the round trips to them, have changed."""
         self._counter = self._beat = 0
@@ -128,7 +128,7 @@ class Gossip:
         digest: tuple[Digest, ...],
         changed: list[tuple[GossipRecord | None, GossipRecord]],
     ) -> None:
-        """Note signs of life in a peer's digests, if they are of the very records that we have."""
+        """Note signs of life in a peer's digests, where they match the records that we have."""
         digests, retold = self._digests, self._retelling_is_news
         for known in digest:
             node = known.node
@@ -142,7 +142,7 @@ class Gossip:
                 if node != source:
                     self.suspicion.note(node)
                 record = self.records[node]
-                # It leads by its own word, or we have not heard that it stopped.
+                # The node claims to lead, or it is our leader and has not said otherwise.
                 leads = node in (record.leader, self._state.leader)
                 if leads and not any(new is record for _, new in changed):
                     changed.append((record, record))
@@ -195,7 +195,7 @@ class Gossip:
         return first
 
     def sent_at(self, request: RequestId) -> Nanos | None:
-        """Return a time before which the heartbeat ``request`` was not sent.
+        """Return the earliest time at which the heartbeat ``request`` can have been sent.
 
         ``None`` means that we did not send it as the leader of this term, or that it is too old to
         matter.
@@ -206,7 +206,7 @@ class Gossip:
         return None
 
     def _next_in_turn(self) -> tuple[NodeId, ...]:
-        """Return the next ``fanout`` peers: all come in a random order before any comes again.
+        """Return the next ``fanout`` peers, in a random order that visits all before repeating.
 
         So every peer is met in bounded time (SWIM, 4.3).
         """
@@ -251,7 +251,7 @@ class Gossip:
         """Return ``body`` in an envelope for another node. ``depart`` must have been called before.
 
         With plain heartbeats the envelope says nothing of other nodes, except that an answer says
-        what is known of the asker.
+        what is known about the node that asked.
         """
         state = self._state
         own = self.records[state.id]
@@ -327,7 +327,7 @@ class Gossip:
         return False  # The others pull in a circle.
 
     def best_prepared(self) -> NodeId | None:
-        """Return the voter, other than us, that has the longest log of those in touch with us."""
+        """Return the voter with the longest log among the other voters in touch with us."""
         state = self._state
         fit = [
             self.records[voter]
@@ -342,7 +342,7 @@ class Gossip:
     def _meet_peers(self) -> None:
         before, self.peers = self.peers, frozenset(self._state.peers)
         for joined in self.peers - before:
-            # It may reuse the name of a node that left, and its counters begin anew.
+            # It may reuse the name of a node that left, and its counters start over.
             self._forget_record(joined)
             self.suspicion.note(joined)
         self._order_members()
@@ -353,7 +353,7 @@ class Gossip:
         self._shared.forget(node)
 
     def _order_members(self) -> None:
-        """Set the order in which messages tell of nodes, with ourselves and without."""
+        """Set the order in which messages list the members, both with and without this node."""
         state, members = self._state, self._state.membership.members
         self._members = members if state.id in members else (*members, state.id)
         self._others = tuple(member for member in members if member != state.id)

@@ -23,31 +23,31 @@ NOTHING: Final[Mapping[NodeId, Version]] = {}
 class SharedMap:
     """The records that each peer is known to have.
 
-    1. A peer is known to have a record if it sent it, told its digest, or answered the request that
-       brought it. That something was sent to the peer proves nothing.
-    2. Mistakes cost only bytes or time: digests are told again and again, and what a peer then
-       turns out to lack is sent.
+    1. A peer is known to have a record if it sent it, reported its digest, or answered the request
+       that brought it. That something was sent to the peer proves nothing.
+    2. Mistakes cost only bytes or time: digests are sent repeatedly, and any record that a peer
+       then turns out to lack is sent.
     """
 
     def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:
         """Keep a reference to ``records``, our map, which the caller goes on changing."""
         self._records = records
         self._has: dict[NodeId, dict[NodeId, Version]] = {}
-        """By peer, the records that it is known to have."""
+        """For each peer, the records that it is known to have."""
         self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
         self._told: dict[NodeId, dict[NodeId, Digest]] = {}
-        """By peer that is not yet answered, the digest of its map."""
+        """For each peer whose heartbeat we have not yet answered, the digest of its map."""
 
     def forget(self, peer: NodeId) -> None:
-        """Forget ``peer``: it began a new life, with an empty map, or is no longer a member."""
+        """Forget ``peer``: it restarted with an empty map, or is no longer a member."""
         self._has.pop(peer, None)
         self._sent.pop(peer, None)
         self._told.pop(peer, None)
 
     def hear(self, message: Message) -> None:
-        """Learn from ``message``, which is of the sender's present life, what the sender has."""
+        """Learn which records the sender has; ``message`` is from its current incarnation."""
         peer = NodeId(message.source)
-        if type(message.body) is Heartbeat:  # A heartbeat tells the whole map anew.
+        if type(message.body) is Heartbeat:  # A heartbeat lists the peer's whole map.
             told = self._told[peer] = {known.node: known for known in message.digest}
             self._has[peer] = dict(told)
         elif peer not in self._sent and len(message.gossip) <= 1:

@@ -54,8 +54,8 @@ class Changes:
     """The leader's part in membership changes.
 
     1. A change begins only when the one before is committed and the leader has committed an entry
-       of its own term (PROTOCOL rule 13), so there is one at most.
-    2. A leader that was removed leads until that is committed, without counting itself.
+       of its own term (PROTOCOL rule 13), so at most one change is in progress.
+    2. A leader that was removed leads until its removal is committed, without counting itself.
     """
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:

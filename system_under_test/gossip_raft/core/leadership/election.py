@@ -151,7 +151,7 @@ class Elections:
         self._ask_all(RequestVote(state.term, state.log.last, pre_vote=False, transfer=transfer))
 
     def _count(self) -> None:
-        """Go on, if a majority votes for us, to the election or, after that, to leadership."""
+        """Advance from pre-vote to election, or from election to leading, given a majority."""
         state = self._state
         votes, voters = state.counted(self._votes), len(state.membership.voters)
         if not state.rules.wins_election(votes, voters):

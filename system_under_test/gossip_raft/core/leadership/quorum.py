@@ -45,7 +45,7 @@ class Quorum:
         self.wake_at = Nanos(state.now + state.config.heartbeat_interval_ns)
 
     def to_be_asked(self) -> tuple[NodeId, ...]:
-        """Return the voters that a leader has to ask directly, so as not to miss them."""
+        """Return the voters that a leader has to ask directly, to stay in contact with them."""
         state = self._state
         if not state.leads:
             return ()

@@ -2,7 +2,7 @@
 
 Every digest is an unsigned 64-bit integer: blake2b with ``digest_size=8``, read big-endian. The
 digest of an entry covers the UTF-8 text of Python's ``repr`` of ``(session, commands)``, so equal
-requests have equal digests wherever they stand. The digests of results are made in the same way.
+requests have equal digests at any position. The digests of results are made in the same way.
 The chain binds an entry to its term and to all entries before it::
 
     H[0] = 0

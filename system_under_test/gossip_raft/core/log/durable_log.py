@@ -1,4 +1,4 @@
-"""Decide what a node may believe of the log on its disk (PROTOCOL rule 12).
+"""Decide what a node may trust in the log on its disk (PROTOCOL rule 12).
 
 A log is a sequence of records, some of which may be damaged. How records are stored, and how damage
 shows, is up to the reader. At most the last write can be unfinished, therefore:
@@ -7,8 +7,8 @@ shows, is up to the reader. At most the last write can be unfinished, therefore:
    is cut off.
 2. A damaged record with a sound one anywhere after it had been durable: ``DamagedLog``.
 3. Damage to the very last record looks exactly like 1 and is cut off, too.
-4. A log that was rewritten, to drop what a snapshot replaces, was on disk as a whole, up to its
-   seal, before it was put in place: damage before the seal is ``DamagedLog``.
+4. A log that was rewritten to drop the entries that a snapshot replaces was durable up to its seal
+   before it was put in place: damage before the seal is ``DamagedLog``.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
         end: Where the log ends if all of it is sound.
 
     Raises:
-        DamagedLog: See the laws above; or a record that this log cannot contain.
+        DamagedLog: A durable record is damaged (see the laws above), or a record is out of place.
     """
     replay = _Replay()
     damaged: int | None = None
@@ -122,7 +122,7 @@ def anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> tu
 def disk_lost(incarnation: Incarnation) -> DurableState:
     """Return the initial state of a node that knows that it lost its disk.
 
-    ``incarnation`` must be at least that of all its former lives.
+    ``incarnation`` must be at least as high as all the node's earlier incarnations.
     """
     return DurableState(HardState(incarnation, recovering=True))
 
@@ -140,10 +140,10 @@ class _Replay:
         self._records = 0
 
     def add(self, at: int, record: Record) -> None:
-        """Add ``record``, which stands at ``at``.
+        """Add ``record``, which is stored at ``at``.
 
         Raises:
-            DamagedLog: The record cannot stand there.
+            DamagedLog: The record is not allowed there.
         """
         problem = self._problem(record)
         if problem is not None:

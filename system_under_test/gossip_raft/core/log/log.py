@@ -33,7 +33,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 class Log:
     """The entries that follow ``base``, without gaps; terms never decrease.
 
-    Entries up to ``base`` are compacted. Of them only the position ``base`` itself is known, and
+    Entries up to ``base`` are compacted. Only the position ``base`` itself is still known, and
     the log counts as holding it. It is ``ORIGIN`` when nothing is compacted.
 
     ``last`` is the position of the last entry. Everything but slicing and compacting costs O(1),
@@ -55,7 +55,7 @@ class Log:
 
     @property
     def runs(self) -> tuple[Position, ...]:
-        """Return the last position of every term from the base's on, ascending."""
+        """Return the last position of every term in ascending order, from the base's term on."""
         return tuple(self._runs)
 
     def __getitem__(self, index: LogIndex) -> Entry:
@@ -73,7 +73,7 @@ class Log:
         return tuple(self._entries[start : start + entries_max])
 
     def batch_after(self, index: int, entries_max: int, bytes_max: int) -> tuple[Entry, ...]:
-        """Return the same, but at most about ``bytes_max`` bytes and ``OPERATIONS_MAX`` operations.
+        """Return entries like ``after``, up to about ``bytes_max`` bytes and ``OPERATIONS_MAX``.
 
         One entry is always returned, if there is one, whatever its size.
         """
@@ -192,7 +192,7 @@ def _bytes_of(entry: Entry) -> int:
 
 
 def operations_of(commands: tuple[LogCommand, ...]) -> int:
-    """Count the commands, and each step of a transaction, since every one costs as much work."""
+    """Count the commands; each step of a transaction counts as one, since it costs as much."""
     return sum(len(command.micro) if type(command) is Txn else 1 for command in commands)
 
 

@@ -18,7 +18,7 @@ BEGINNING: Final = LogIndex(0)
 
 
 class Memberships:
-    """The memberships that one log goes through, which only its entries decide.
+    """The history of memberships in one log, determined only by its entries.
 
     1. The latest in the log is in force, committed or not (Ongaro 2014, 4.1).
     2. Truncation brings back the one before.
@@ -70,7 +70,7 @@ class Memberships:
             del self._history[0]
 
     def restart(self, membership: Membership, base: LogIndex) -> bool:
-        """Begin anew with ``membership``, in force at ``base``; return whether it differs."""
+        """Start over with ``membership``, in force at ``base``; return whether it differs."""
         before = self.in_force
         self._history = [(base, membership)]
         return membership != before
@@ -101,10 +101,10 @@ def without(membership: Membership, removed: NodeId) -> Membership:
 
 
 def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
-    """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if it is open.
+    """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if undecided.
 
-    It is open while some log names a membership without one of these nodes, and no leader has
-    committed its whole log in its own term. Until then nobody knows which log will win.
+    The question is undecided while some log names a membership without one of these nodes, and no
+    leader has committed its whole log in its own term. Until then nobody knows which log will win.
     """
     expected = tuple(nodes)
     if statuses and all(set(expected) <= set(s.membership.members) for s in statuses):
@@ -122,8 +122,8 @@ def obstacle_to_loss(
 ) -> str | None:
     """Return why ``node`` must not lose its disk (``stays``) or its membership; ``None`` if it may.
 
-    No cluster survives the loss of a majority, in whatever membership some running node has.
-    ``sound`` are the nodes that run and have all that they ever had on disk.
+    No cluster survives the loss of a majority, so this checks the membership of every running node.
+    ``sound`` are the nodes that are running and have lost no data.
     """
     for membership in memberships:
         voters = membership.voters

@@ -24,8 +24,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 class Retention:
     """The size of the window, in raw commands and in bytes.
 
-    This belongs to the state machine and is no option of a node: nodes with different windows would
-    have different states after the same entries.
+    This belongs to the state machine and cannot be configured per node: nodes with different
+    windows would have different states after the same entries.
     """
 
     commands_max: int
@@ -39,7 +39,8 @@ class RawLog:
     """The newest raw entries, as many as the window holds.
 
     1. What is kept depends on the entries applied and on nothing else.
-    2. The newest entry is kept, whatever its size, and older ones while there is room. None is cut.
+    2. The newest entry is kept, whatever its size, and older ones while there is room. Entries are
+       never split.
     3. Commands that are no longer kept are counted.
     """
 

@@ -1,13 +1,13 @@
-"""The return of a node that lost its disk (PROTOCOL rule 12 and D8.6).
+"""The recovery of a node that lost its disk (PROTOCOL rule 12 and D8.6).
 
 Such a node may have voted and reported positions, and has forgotten both, while old messages that
-say so may still be under way. It takes no part in decisions until both are true:
+say so may still be under way. It takes no part in decisions until these two conditions hold:
 
 1. Every other member has shown that it knows this new life. From then on none of them counts a
    record of a former life, and a node that could still win by a forgotten vote is in a term that we
    know.
-2. After that, a leader of our term told a commit point of its term, and our log has it on disk. So
-   our log holds all that was committed with the help of forgotten positions.
+2. After that, a leader of our term announced a commit point of its term, and our log has it on
+   disk. So our log holds all that was committed with the help of forgotten positions.
 
 From then on the node votes only in terms above its current one.
 (After Alagappan et al., FAST 2018.)

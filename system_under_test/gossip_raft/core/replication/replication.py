@@ -56,7 +56,7 @@ class Pull(NamedTuple):
     deadline: Nanos
     patience: Nanos | None
     due: Nanos
-    """When to repeat it or give it up, unless the answer comes before."""
+    """When to repeat or give up the pull, unless its answer comes first."""
 
 
 NOT_DENIED: Final = (Nanos(0), Nanos(0))
@@ -70,7 +70,7 @@ class Puller:
     2. Entries are taken only from the pull under way, and only where the log ends.
     3. The log is truncated only for a source with a higher last term.
     4. Where the source has compacted what we need, its snapshot is pulled instead, chunk by chunk.
-       ``install`` gets it when it is whole, and raises ``MalformedImage``.
+       ``install`` gets it when it is complete, and may raise ``MalformedImage``.
     """
 
     def __init__(
@@ -80,7 +80,7 @@ class Puller:
         self._gossip = gossip
         self._pull: Pull | None = None
         self._lost: Pull | None = None
-        """The pull that the one under way repeats; its answer may still come, to be timed."""
+        """The earlier pull that the current one repeats; a late answer to it is still timed."""
         self._answer_times = RoundTrips()
         self._denied: dict[NodeId, tuple[Nanos, Nanos]] = {}
         self._report = False
@@ -91,7 +91,7 @@ class Puller:
         self._limits_chains = state.config.limits_chains
         self._timeout = state.rules.pull_timeout(state.config.request_timeout_ns)
         self._placed: tuple[object, ...] = ()
-        """The facts on which the source was last found to be the right one."""
+        """The inputs of the last check that confirmed the current source."""
         self._role: Role | None = None
         self._pulls = False
         """The value of ``_may_pull`` in ``_role``."""
@@ -112,7 +112,7 @@ class Puller:
     def request(self) -> None:
         """Send the requests that are due.
 
-        This comes last before messages leave, so that requests state how things stand then.
+        This comes last before messages leave, so that requests carry the latest state.
         """
         state, pull = self._state, self._pull
         if state.role is not self._role:
@@ -248,8 +248,8 @@ class Puller:
         if keep.index < mismatch.base.index and state.rules.installs_snapshot(
             mismatch.base, state.committed_known
         ):
-            # The logs part at an entry that the source has compacted, so we cannot get its entries
-            # from there on.
+            # The logs diverge at an entry that the source has compacted, so we cannot get its
+            # entries from there on.
             self._want(NodeId(message.source), mismatch.base)
         else:
             state.truncate(keep)
@@ -392,7 +392,7 @@ class Puller:
         return is_out
 
     def _deny(self, source: NodeId) -> None:
-        """Leave ``source`` alone for a while, longer each time."""
+        """Stop pulling from ``source`` for a while, longer each time."""
         config = self._state.config
         _, wait = self._denied.get(source, NOT_DENIED)
         wait = Nanos(
@@ -424,7 +424,7 @@ class Source:
     """The source's end of replication: any node answers pulls from its log, whatever its role.
 
     1. An answer is made when it leaves, so it never states what has been truncated since.
-    2. ``wake_at`` is when the next one is due even if there is no news.
+    2. ``wake_at`` is when the next answer is due even if there is no news.
     """
 
     def __init__(self, state: NodeState) -> None:

@@ -14,9 +14,10 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Transfer:
     """The receiving end.
 
-    1. Chunks are joined only where they meet. Chunks that came are kept, so a transfer goes on
-       after a loss, even with another source: equal positions, equal images.
-    2. A chunk of another snapshot than the one begun starts the transfer anew.
+    1. A chunk is accepted only if it begins where the previous one ended. Received chunks are kept,
+       so a transfer resumes after a loss, even from another source: snapshots at the same position
+       have the same image.
+    2. A chunk of a different snapshot restarts the transfer.
     3. Only an image with the announced digest is handed out.
     """
 
@@ -33,7 +34,7 @@ class Transfer:
             self.position = position
 
     def is_wanted(self, source: NodeId) -> bool:
-        """Return whether to ask ``source`` for the snapshot; from others we might need none."""
+        """Return whether to ask ``source`` for the snapshot; others may still have the entries."""
         return self._source == source
 
     def next_pull(self, bytes_max: int) -> PullSnapshot:
@@ -47,7 +48,7 @@ class Transfer:
         return is_same and chunk.offset == len(self._image)
 
     def add(self, chunk: SnapshotChunk) -> bool:
-        """Add ``chunk`` and return whether it makes sense; if not, everything is forgotten."""
+        """Add ``chunk`` and return whether it fits; if not, discard the partial image."""
         first = self._first
         if first is None or not _is_same(first, chunk):
             self._first = first = chunk
@@ -98,8 +99,8 @@ class _Serving:
 class SnapshotSource:
     """The sending end.
 
-    A node gets the snapshot with which it began to the end, even if a newer one is taken, unless it
-    has not asked for so long that it must have given up.
+    A puller keeps getting the snapshot that it began with, even if a newer one is taken, unless it
+    has been silent for so long that it must have given up.
     """
 
     def __init__(self, state: NodeState) -> None:

@@ -1,7 +1,7 @@
 """Choose whom to pull from when the number of children, or the depth of chains, is limited.
 
 The choice rests on the gossip map, which is only a hint (PROTOCOL D3): a wrong choice costs time,
-but any source leaves the log sound. If all nodes choose at once by one true map:
+but any source leaves the log sound. If all nodes choose at once from the same accurate map:
 
 1. No cycle forms: a source is never behind its child, and at equal positions it is nearer to the
    leader.
@@ -123,7 +123,7 @@ def choose_within_limits(
         is_ahead = record.last > last and not stays
         if not (is_ahead or (record.last >= last and is_higher)):
             continue
-        # Distances count in powers of two: where they hardly differ, the children decide.
+        # Round distances to powers of two, so that the number of children breaks near ties.
         distance = distances.get(node, Nanos(0)).bit_length()
         key = (at, distance, len(chains.children.get(node, ())), chains.members.index(node))
         if best is None or key < best:

@@ -49,7 +49,7 @@ class Reads:
 
     A linearizable read is answered only if, at some instant after it arrived, a majority took this
     node for the leader of its term; so nobody else could have committed anything newer. Usually the
-    node asks that majority; a read that asked for it may rest on a lease instead.
+    node asks that majority; a read with ``Consistency.LEASE`` may rely on the lease instead.
     """
 
     def __init__(self, state: NodeState, machine: StateMachine, gossip: Gossip) -> None:
@@ -164,7 +164,7 @@ class Reads:
     def _needs_round(self) -> bool:
         """Return whether to start a round.
 
-        Only one runs at a time; it serves all reads before it.
+        Only one round runs at a time; it serves all reads that arrived before it began.
         """
         if self._round is None:
             return True

@@ -48,7 +48,7 @@ class Waiter:
 class Writes:
     """The part of a node that handles writes.
 
-    1. Success is reported only of the exact entry, (term, index), once it is applied.
+    1. Success is reported only for the exact entry, (term, index), once it is applied.
     2. Clients that wait when leadership ends hear ``Lost``: the write may or may not take effect.
     3. What was refused was never appended, and what was appended is never refused.
     """
@@ -134,7 +134,7 @@ class Writes:
         return state.rules.has_room(self._waiting, state.config.writes_waiting_max)
 
     def _refuse(self, message: Message, put: PutEntries, refusal: Unavailable) -> None:
-        """Refuse a write: to the asker, or to the given address if another node passed it on."""
+        """Send the refusal to the sender, or to ``acknowledge_to`` if a peer forwarded ``put``."""
         outbox = self._state.outbox
         if put.acknowledge_to is not None and message.source in self._state.peers:
             outbox.ask(put.acknowledge_to, AckEntries(put.session, refusal))
@@ -153,7 +153,7 @@ class Writes:
         if refusal is not None:
             self._refuse(message, put, refusal)
         elif address is not None and message.source in self._state.peers:
-            # Another node passed it on to us, on a wrong hint; a second time could lead in circles.
+            # A peer forwarded it to us on a wrong hint; forwarding it again could cause a loop.
             outbox.ask(address, AckEntries(put.session, NotLeader(leader)))
         elif address is not None and leader is not None:
             outbox.ask(leader, rules.forwarded(put))

@@ -62,7 +62,7 @@ class TraceRecorder:
         """Write the events, all with the same time.
 
         Raises:
-            StorageError: The disk is full or fails, which ``on_error`` was told. The effects that
+            StorageError: The disk is full or fails; ``on_error`` has been called. The effects that
                 these events announce must not happen.
         """
         at = self._clock.now()
@@ -101,7 +101,7 @@ def _line(event: TraceEvent, at: int) -> bytes:
 
 
 def _cut_unfinished_line(file: int) -> None:
-    """Cut off what follows the last end of a line.
+    """Cut off everything after the last newline.
 
     A node that was killed while it wrote leaves half a line, whose effect never became visible. The
     next line would be appended to it.

@@ -53,10 +53,10 @@ from hearsay.system_under_test.names import Nanos
 
 QUICK_SYNC_MAX: Final = Nanos(1_000_000)
 CROWDED_MAX: Final = Nanos(1_000_000)
-"""A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``,
-because the way to a thread and back would take longer. But if the last write ended less than
-``CROWDED_MAX`` ago, a thread does it, so that the event loop can gather the next writes
-meanwhile."""
+"""A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
+handing it to a thread would take longer. But if the last write ended less than ``CROWDED_MAX`` ago,
+a thread does it, so that the event loop can gather the next writes meanwhile.
+"""
 BALLAST_BYTES: Final = 4 * 1024 * 1024
 """Size of a file that is deleted when the disk is full, to make room for term and vote."""
 RETRY_S: Final = 0.5
@@ -115,10 +115,10 @@ class FileStorage:
        wrongly report success (Rebello et al., ATC 2020).
     4. Only a write that finds no room is undone and repeated, because nothing of it was synced.
        ``on_full`` is called on the event loop when the disk becomes full and when it no longer is.
-       Meanwhile the ballast's place is used for the little that is written.
-    5. If ``rebuild_as`` is given, a directory that is empty or damaged becomes that of a new node,
-       which knows that its disk was lost (PROTOCOL rule 12). The damaged log is kept beside the new
-       one. A sound directory is used as it is.
+       Meanwhile, the few remaining writes use the space freed by deleting the ballast file.
+    5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for a node that
+       knows that its disk was lost (PROTOCOL rule 12). The damaged log is kept beside the new one.
+       A sound directory is used as it is.
     """
 
     def __init__(
@@ -155,7 +155,7 @@ class FileStorage:
         self.torn_bytes = 0
         """How many bytes of a torn tail ``load`` cut off."""
         self.damage: CorruptLog | None = None
-        """Why ``load`` gave up the data that it found; ``None`` if it did not."""
+        """Why ``load`` discarded the data that it found; ``None`` if it did not."""
 
     def load(self) -> DurableState:
         """Open the log, cut off a torn tail, and return the durable state.

@@ -4,7 +4,7 @@ A record is ``[length u32][crc32 u32][payload]``, little-endian. The checksum co
 own offset and the payload. So bytes that were copied from another place, or that a client made to
 look like a record, are not taken for one.
 
-``core.log.durable_log`` decides what a node may believe of a damaged log.
+``core.log.durable_log`` decides what a node may trust in a damaged log.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def recover(data: bytes, file: Path) -> Recovered:
     """Replay the records of ``data``, the contents of ``file``.
 
     Raises:
-        CorruptLog: A damaged record stands before a valid one, or a valid record cannot belong to
+        CorruptLog: A damaged record precedes a valid one, or a valid record cannot belong to
             this log. The message names ``file`` and the record's offset.
     """
     try:
@@ -94,7 +94,7 @@ def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
     """Yield the offset and the content of each sound record, up to the first damage.
 
     Then yield the offset of the damage with ``None``, and a placeholder for the next sound record,
-    if there is one: damage before a sound record is no torn tail.
+    if there is one: damage before a sound record is not a torn tail.
     """
     offset = 0
     while offset < len(data):
@@ -125,7 +125,7 @@ def _checksum(offset: int, payload: bytes) -> int:
 def payload_at(data: bytes, offset: int) -> bytes | None:
     """Return the payload of the record at ``offset``, or ``None`` if no valid record is there.
 
-    An empty payload is not valid, so that zeros, as file systems leave them, are no record.
+    An empty payload is not valid, so zeros left by the file system do not count as a record.
     """
     start = offset + _HEADER.size
     if start > len(data):

@@ -1,4 +1,4 @@
-"""Damage the files of a node that does not run, as tests need it."""
+"""Damage the files of a stopped node, for tests."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ KEPT: Final = frozenset({"trace.jsonl", "server.log", "lock", FILE_NAME})
 
 
 def flip_bit(directory: Path, rng: random.Random) -> Evidence:
-    """Flip one bit of durable data at random; return which.
+    """Flip one random bit of durable data; return which record or snapshot was hit.
 
     The very last record is spared: its loss looks like a torn tail (``core.log.durable_log``, law
     3), so no node could notice that it has forgotten something.
@@ -76,7 +76,7 @@ def _records(data: bytes) -> list[tuple[int, int]]:
 
 
 def flip(path: Path, offset: int, bit: int) -> None:
-    """Flip bit 0 to 7 of the byte at ``offset``; doing so twice changes nothing."""
+    """Flip bit ``bit`` (0 to 7) of the byte at ``offset``; a second flip undoes the first."""
     with path.open("r+b") as file:
         file.seek(offset)
         (byte,) = file.read(1)

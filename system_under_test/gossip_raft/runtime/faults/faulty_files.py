@@ -20,7 +20,7 @@ _WRITING: Final = os.O_WRONLY | os.O_RDWR
 class FaultyFiles(Files):
     """File operations that suffer the conditions imposed on the disk.
 
-    1. While the disk is full, there is room for what is freed, and for no more.
+    1. While the disk is full, only the space that is freed meanwhile can be used.
     2. When the power is lost, each open file loses what was written after the start of its last
        sync, and the process ends. Names are not lost, because file systems keep them in order.
     3. A condition that is imposed or lifted affects every operation that begins afterwards.

@@ -23,7 +23,7 @@ class Admission:
     """ASGI middleware that limits the requests and bytes that ``app`` handles at a time.
 
     1. At most ``requests_max`` requests are under way. When one more comes, the request whose body
-       has been silent longest is given up for it. If no body is awaited, the new request is
+       has been silent longest is dropped to make room. If no body is awaited, the new request is
        answered with ``refusal(why)`` immediately, and ``app`` never sees it.
     2. All bodies together hold at most ``bytes_max``, unless a single one is larger: reading beyond
        that raises ``Overloaded``.
@@ -102,7 +102,7 @@ class Admission:
 
 
 async def hang_up_on_silent(connections: Collection[Any]) -> None:
-    """Break silent connections, for ever; ``connections`` are uvicorn's.
+    """Watch uvicorn's ``connections`` until cancelled, and break those that are silent.
 
     A connection is silent if for ``SILENCE`` it neither completes the head of a request nor reads
     its answer. Each of them holds a file descriptor, or an answer in memory.

@@ -6,7 +6,7 @@ Start it with ``python -m hearsay.system_under_test.gossip_raft.runtime.gateway.
    committed, as one log entry.
 2. 503 means that the request was not executed and never will be; 504 that nobody knows.
 3. A ``/put_all`` with an ``Idempotency-Key`` header may be repeated after any answer or none: it is
-   executed once, and answered as the first time.
+   executed once, and gets the original answer.
 4. If TLS is on, clients must show a certificate of the cluster.
 5. ``GET /kv/{key}`` is linearizable, or as ``?consistency=`` says (``lease``, ``local``); the
    answer names its consistency. ``GET /log`` returns the objects that one node has applied and

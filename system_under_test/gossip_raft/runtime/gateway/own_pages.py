@@ -16,7 +16,7 @@ HOSTS: Final = frozenset({"127.0.0.1", "localhost"})
 
 
 class OwnPagesOnly:
-    """ASGI middleware before ``app`` that refuses such requests.
+    """ASGI middleware in front of ``app`` that refuses requests from pages of other sites.
 
     The answer to them is ``refusal(status, reason)``.
     """
@@ -34,7 +34,7 @@ class OwnPagesOnly:
 def objection_to(scope: Scope) -> tuple[int, str] | None:
     """Return the HTTP status and the reason if the request is to be refused, else ``None``.
 
-    1. ``Host`` must name this machine. Another name that somebody lets point to 127.0.0.1 does not
+    1. ``Host`` must name this machine. Another name that resolves to 127.0.0.1 does not
        count (DNS rebinding).
     2. ``Origin``, if given, must be this very server.
     3. A link on another site may lead a person here, but that site may make no other requests.

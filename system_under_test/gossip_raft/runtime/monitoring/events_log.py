@@ -1,4 +1,4 @@
-"""Log to ``server.log`` what an operator needs of a node's trace: changes of role, and its end."""
+"""Log the trace events that operators need to ``server.log``: role changes and the node's end."""
 
 from __future__ import annotations
 

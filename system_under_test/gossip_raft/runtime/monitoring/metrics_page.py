@@ -2,7 +2,7 @@
 
 The server of Prometheus' own client accepts connections and shakes hands in a single thread: under
 TLS, a caller that connects and says nothing blocks all others. A web framework would take a third
-of a node's start.
+of a node's startup time.
 """
 
 from __future__ import annotations
@@ -71,9 +71,9 @@ class MetricsPage:
             case [b"GET", path, _] if path.split(b"?")[0] == b"/metrics":
                 status, body = "200 OK", self._page()
             case [b"GET", _, _]:
-                status, body = "404 Not Found", b"there is /metrics\n"
+                status, body = "404 Not Found", b"the only page is /metrics\n"
             case _:
-                status, body = "405 Method Not Allowed", b"there is GET /metrics\n"
+                status, body = "405 Method Not Allowed", b"only GET /metrics is supported\n"
         lines = (
             f"HTTP/1.1 {status}",
             f"Content-Type: {_CONTENT_TYPE}",

@@ -1,7 +1,7 @@
 """Serve gRPC health and reflection beside a node's own service, for tools that probe it.
 
 Their libraries are imported at the first request, which most nodes never get: importing them would
-take a fifth of a node's start.
+take a fifth of a node's startup time.
 """
 
 # ruff: noqa: PLC0415  Imports are inside functions on purpose: see above.
@@ -75,7 +75,7 @@ class Probes(grpc.GenericRpcHandler):
 
 
 class _Handlers:
-    """Collects handlers where generated code expects a server to register a service with."""
+    """A stand-in for a server, which collects the handlers that generated code registers."""
 
     def __init__(self) -> None:
         self._generic: list[grpc.GenericRpcHandler] = []
@@ -84,7 +84,7 @@ class _Handlers:
         self._generic += handlers
 
     def add_registered_method_handlers(self, _service: str, _handlers: object) -> None:
-        """Ignore the same handlers in the form that other servers need."""
+        """Ignore these handlers, which duplicate those given to ``add_generic_rpc_handlers``."""
 
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler[Any, Any] | None:
         found = (handler.service(details) for handler in self._generic)

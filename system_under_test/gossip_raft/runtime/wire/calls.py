@@ -1,4 +1,4 @@
-"""An incoming call, whether it came by itself or as a question on a stream."""
+"""An incoming call, whether it came as a separate RPC or as a question on a stream."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def parse_request(kind: type[Any], data: bytes) -> Any:
     """Parse ``data`` as a message of class ``kind``.
 
     Raises:
-        CodecError: It is no such message, or it has fields that this version does not know: they
+        CodecError: ``data`` does not parse, or it has fields that this version does not know: they
             could mean anything.
     """
     name = kind.DESCRIPTOR.name

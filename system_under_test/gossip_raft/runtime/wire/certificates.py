@@ -42,12 +42,12 @@ _COMMON_NAME_MAX: Final = 64
 
 
 def make_certificates(directory: Path, nodes: Iterable[str], now: datetime) -> None:
-    """Make what is missing in ``directory`` for ``nodes`` and the clients; keep the rest.
+    """Create the missing certificates in ``directory`` for ``nodes`` and the clients.
 
     Args:
         directory: Made if absent, readable by its owner only.
-        nodes: Their names.
-        now: The time in UTC; the certificates are valid from a day before on.
+        nodes: The names of the nodes.
+        now: The time in UTC; the certificates are valid from one day earlier.
 
     Raises:
         CertificatesFailed: A name does not fit, or a file cannot be read or written.

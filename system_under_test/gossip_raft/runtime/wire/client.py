@@ -65,7 +65,7 @@ class Connections:
     opened = 0
     """How many connections this process has opened so far."""
     closed = 0
-    """How many of them it has closed."""
+    """How many connections this process has closed so far."""
 
     def __init__(
         self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None = None

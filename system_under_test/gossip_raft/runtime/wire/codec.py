@@ -122,7 +122,7 @@ _CONSISTENCY_FROM_WIRE: Final[dict[int, Consistency]] = {
 }
 
 _RECORDS_MAX: Final = 256
-"""Limit of node names whose decoded record is remembered, as strangers may send any number."""
+"""The maximum number of cached decoded records, as strangers may send any number of names."""
 
 
 class GossipRecords:

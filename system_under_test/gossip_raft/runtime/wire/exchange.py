@@ -31,7 +31,7 @@ FRAME_BYTES_MAX: Final = 256 * 1024
 UNREAD_MAX: Final = 1_000
 """When an asker leaves more answers than this unread, no more of its questions are read."""
 _OVERHEAD: Final = 64
-"""Upper limit of what a question or an answer adds to its payload, apart from error details."""
+"""The most bytes that a question or an answer adds to its payload, apart from error details."""
 _CODES: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
 
 log = logging.getLogger(__name__)
@@ -88,7 +88,7 @@ class _Asked:
 
 
 class Asker:
-    """The end of a stream that asks, from when it is opened until it breaks."""
+    """The asking end of a stream, from when it is opened until it breaks."""
 
     def __init__(self, stream: Any) -> None:
         """Start to read answers from ``stream``, a gRPC stream of bytes."""
@@ -96,7 +96,7 @@ class Asker:
         self._loop = asyncio.get_running_loop()
         self._number = 0
         self._waiting: dict[int, _Asked] = {}
-        # Only numbers: the request of a call that is over is freed, even if the stream is stuck.
+        # Queue only numbers, so a finished call's request is freed even if the stream is stuck.
         self._outbox: Outbox[int] = Outbox(self._send)
         self._reading = self._loop.create_task(self._read())
 
@@ -185,7 +185,7 @@ class Context(Protocol):
 
 
 class Answerer:
-    """The end of a stream that answers, as long as the stream lasts."""
+    """The answering end of a stream, as long as the stream lasts."""
 
     def __init__(self, context: Context, speaker: str, begin: Begin, reply_bytes_max: int) -> None:
         self._context = context

@@ -48,9 +48,9 @@ from hearsay.system_under_test.names import Nanos, NodeId
 IN_FLIGHT_MAX: Final = 64
 """Limit of calls under way to one address; further messages are lost at once."""
 STOP_GRACE_S: Final = 0.2
-"""Time for the errors that end the waiting calls to reach the callers when the server stops."""
+"""How long a stopping server waits for its final errors to reach the waiting callers."""
 NO_ANSWER: Final = "no answer will come"
-"""Details of the error when this node stops, or when the caller has asked the same again."""
+"""Details of the error when this node stops, or when the caller has repeated its request."""
 TERM_MAX: Final = 2**62
 """Messages with a higher term are refused. No cluster reaches it by elections, and a node that
 adopted such a term would have no higher ones left for elections."""
@@ -239,7 +239,7 @@ class GrpcNetwork:
         """Check that the message is meant for this node and that its values are possible.
 
         Raises:
-            CodecError: It is not.
+            CodecError: The message is for another node, or has an impossible value.
         """
         if message.target != self._node:
             # The sender used an old address, or a proxy that leads to the wrong node.

@@ -1,7 +1,7 @@
 """How gRPC is used here, on both sides: methods, options of channels and servers.
 
-Any client can call any method by itself. Our own nodes and clients send the frequent ones over a
-stream that each connection has (``exchange``).
+Any client can call any method as a separate RPC. Our own nodes and clients send the frequent ones
+over a stream that each connection has (``exchange``).
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ log = logging.getLogger(__name__)
 Observe: TypeAlias = Callable[[str, str], None]
 """Called for every call that ended, with its method and the name of its status code."""
 Serve: TypeAlias = Callable[[Any, Call], None]
-"""Called with a request and its call, which it must see answered."""
+"""Called with a request and its call; it must make sure that the call is answered."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +180,7 @@ def parse_reply(request: WireRequest, data: bytes) -> WireMessage:
 
 
 class Service:
-    """Serves the methods of one gRPC service, whether called by themselves or over a stream.
+    """Serves the methods of one gRPC service, whether called as separate RPCs or over a stream.
 
     ``observe`` is called for each call that ends.
     """

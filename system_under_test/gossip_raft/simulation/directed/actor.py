@@ -48,7 +48,8 @@ class Actor:
     Attributes:
         disk: The content of its stable storage, which outlives every life.
         mutant: The planted bug that its next life has.
-        trap: The kind of effect before which it crashes, and which one of these, counted from now.
+        trap: The kind of effect before which it crashes, and which occurrence of it, counted from
+            now.
         damaged: The first entry on disk that fails its checksum.
         sync_fails: Whether nothing that is written reaches the disk any more.
         slow: Whether what is written reaches the disk only with ``sync``.

@@ -1,10 +1,10 @@
 """The claims that a transcript can make of its world. A claim that does not hold is a complaint.
 
-claim leader NODE            NODE leads, and no other node that is up believes to
-claim no leader NODE         NODE does not believe to lead
+claim leader NODE            NODE leads, and no other node that is up believes that it does
+claim no leader NODE         NODE does not believe that it leads
 claim a leader               some node that is up leads
 claim a leader after TERM    some node that is up leads a later term than that
-claim term TERM              no node that is up is in a higher one
+claim term TERM              no node that is up is in a higher term
 claim up NODE                NODE has neither stopped nor failed to start
 claim converged              all nodes that are up follow one leader, and have committed
                              and applied its whole log

@@ -47,7 +47,7 @@ def parse(text: str) -> list[Stanza]:
 
 
 def replay(text: str, handle: Callable[[Stanza], str]) -> str:
-    """Pass every stanza of ``text`` to ``handle``, and return the transcript with what comes back.
+    """Pass every stanza of ``text`` to ``handle``; return the transcript with the actual output.
 
     Raises:
         TranscriptError: ``parse`` or ``handle`` raised it.

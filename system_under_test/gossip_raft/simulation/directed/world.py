@@ -29,7 +29,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     wipe NODE                     lose its disk; the node knows that when it is restarted
     damage NODE INDEX             let that entry on its disk fail its checksum
     fail NODE                     sync nothing that it writes from now on, until it crashes
-    slow NODE / sync NODE         let its writes take until the next ``sync``, until it crashes
+    slow NODE / sync NODE         hold each write until the next ``sync``; a crash ends this
     limit BYTES                   limit the entries in one message; a larger one cannot be sent
     image NODE                    show its newest snapshot
     log / status / members / suspects / gossip NODE / flight       look
@@ -87,7 +87,7 @@ from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import
 from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 DELIVERIES_MAX: Final = 2_000
-"""A conversation with more deliveries than this does not end by itself."""
+"""After this many deliveries, ``stabilize`` assumes that the messages will never stop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -347,7 +347,7 @@ class DirectedWorld:
                 return
             self.in_flight.remove(message)
             self._deliver(message)
-        raise TranscriptError(f"messages without end: {DELIVERIES_MAX} and still more")
+        raise TranscriptError(f"stabilize: messages still flow after {DELIVERIES_MAX} deliveries")
 
     def _do_hold(self, words: list[str]) -> None:
         (self._held,) = words
