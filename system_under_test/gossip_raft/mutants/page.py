@@ -24,7 +24,7 @@ Hearsay would notice such bugs. `hearsay run --bug NAME` switches one on.
 Each bug overrides one rule of the correct node (`core/rules.py`), or wraps the storage between a
 node and its disk. The correct node has no switches. Each bug also has a
 [directed schedule](directed.md): a short story that shows the bug, and in which correct nodes do
-nothing wrong. The name of a bug in the table leads to it.
+nothing wrong. In the table, the name of each bug links to its schedule.
 
 | column | meaning |
 |---|---|
@@ -41,9 +41,9 @@ a `claim` of the story, such as "there is a leader" |
 | steps | faults and operations in the smallest simulated run that shows it (`mutants/shrunk/`) |
 
 Random runs found {random} of {all} bugs (`hearsay zoo`, 2026-11-28), and the directed schedules
-show all {all}. Three of four random runs have what the bug needs, as if chosen by a person who
-suspects such a bug ([exploration](exploration.md#hunting-a-certain-bug)); the fourth is drawn
-without that. A run counts only if the same run of correct nodes is valid. If two hunts miss a bug,
+show all {all}. Three out of four random runs are adapted to the conditions that the bug needs
+([exploration](exploration.md#hunting-a-certain-bug)); the fourth is not.
+A run counts only if the same run of correct nodes is valid. If two hunts miss a bug,
 the third is not made. One live run of 10 s for each bug found 22 of the 37 that are looked for live
 (`--hunts 1`, 2026-11-28), and accused no correct nodes. The others need races or lost writes, which
 few runs have. The bugs N01 to N18, seen in

@@ -33,7 +33,7 @@ def stands_later(here: Moment) -> bool:
 
 
 UNSEEN: Final[Mapping[str, Lie[Any]]] = {
-    "an event has another time": Lie(
+    "an event has the wrong time": Lie(
         Applied,
         "Times are for people. Checks trust only the order of the events of one node.",
         lambda e, _: replace(e, at=e.at + 10**9),
@@ -66,27 +66,27 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
             here.leads and all(other.index <= e.index for _, other in here.all(Appended))
         ),
     ),
-    "a client is answered that never asked": Lie(
+    "a node answers a client that never asked": Lie(
         Answered,
-        "Traces have no requests. The check of the clients' answers misses the one that asked.",
+        "Traces have no requests. The check of the clients' answers covers the client that asked.",
         lambda e, _: replace(e, client="nobody"),
     ),
-    "a client is answered without a word about it": Lie(
+    "a node answers a client without recording it": Lie(
         Answered, "The client has the answer, and its history is checked by itself.", omitted
     ),
-    "a node tells of less than it has": Lie(
+    "a node reports a shorter log than it has": Lie(
         PositionTold,
         "The message may have waited while the log grew. It can only delay a commit.",
         lambda e, _: replace(e, last_index=e.last_index - 1),
         lambda e, here: here.entry(e.last_index - 1).term == e.last_term,
     ),
-    "a node repeats what it told": Lie(
+    "a node sends its vote twice": Lie(
         VoteTold, "A promise that is made twice is the same promise.", lambda e, _: (e, e)
     ),
-    "a node tells of its log without a word about it": Lie(
-        PositionTold, "Everything that was told was true, and so would this have been.", omitted
+    "a node reports its log position without recording it": Lie(
+        PositionTold, "The omitted report was true, like all the recorded ones.", omitted
     ),
-    "a snapshot is wrong that no other node takes or installs": Lie(
+    "a snapshot that no other node takes or installs is wrong": Lie(
         SnapshotTaken,
         "Snapshots are compared with others of the same log, and there is none.",
         lambda e, _: replace(e, image_digest=e.image_digest ^ 1),
@@ -101,18 +101,18 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         omitted,
         lambda _, here: not here.leads and not stands_later(here),
     ),
-    "a node asks for pre-votes without a word about it": Lie(
+    "a node asks for pre-votes without recording it": Lie(
         RoleChanged,
         "A pre-vote changes nothing, neither where it is asked for nor where it is given.",
         omitted,
         lambda e, _: e.role == "pre_candidate",
     ),
-    "a node pulls from another node than it says": Lie(
+    "a node records the wrong sync source": Lie(
         SourceChosen,
         "Any source is safe, because entries are taken only where they extend the log (D3).",
         lambda e, here: replace(e, source=here.other(e.source)),
     ),
-    "a node stops for another reason than it says": Lie(
+    "a node records the wrong reason for stopping": Lie(
         Stopped,
         "The reason is for people. What went wrong is seen in the events before.",
         lambda e, _: replace(e, reason="out of order"),
