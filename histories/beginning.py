@@ -1,9 +1,9 @@
 """Add the initial contents of a database to a history.
 
 A history may begin on a database that already holds data: after an earlier run, or with registers
-that start at 0.  Reads of that data are no violation.  So the contents become part of the history,
-as writes of one more client before all other operations.  Models and checkers then need no special
-case.
+that start at 0.  Reads of that data are not a violation.  So the contents become part of the
+history, as writes of one more client before all other operations.  Models and checkers then need no
+special case.
 """
 
 from __future__ import annotations
@@ -152,7 +152,7 @@ def _versioned(key: str, value: Value) -> tuple[Scalar, int]:
 
 
 def _keys(history: History) -> dict[str, None]:
-    """Return the keys of a history in the order of first use, with those within transactions."""
+    """Return the keys of a history in the order of first use, including keys in transactions."""
     return dict.fromkeys(chain.from_iterable(_objects(op.call) for op in history.ops))
 
 
@@ -170,8 +170,8 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
     """Return the value that each object must have had before the history began.
 
     Such a value was read although no operation had written it by then; if the system is correct, it
-    was there from the beginning.  Keys that began empty, or of which no answer tells anything, are
-    left out.  Cost: O(n log n).
+    was there from the beginning.  Keys that began empty, or about which no answer reveals anything,
+    are left out.  Cost: O(n log n).
 
     Args:
         history: Any history.
@@ -236,7 +236,7 @@ class _Seen:
 
     Attributes:
         untouched: See ``first_seen``.
-        contents: The initial value of each key that an answer has told of, ``None`` if unknown.
+        contents: The initial value of each key that an answer has revealed, ``None`` if unknown.
         put: The values that calls have put into each object.
         texts: The keys that are appended to.  No call ever writes their whole value.
         versioned: The keys for which a read returns a value with its version.
@@ -274,9 +274,9 @@ class _Seen:
                 pass
 
     def answered(self, op: int, call: Call | Micro, answer: Value) -> None:
-        """Derive the initial value of an object from an answer, if no earlier answer has told it.
+        """Derive the initial value of an object from an answer, unless it is already known.
 
-        For queues and logs every answer counts, since each may tell of another element.
+        For queues and logs every answer counts, since each may reveal another element.
         """
         key = call.key
         if self.untouched and (key in self.put or key in self.sums):
@@ -287,12 +287,12 @@ class _Seen:
                 self.sums[key].ended += by
             case Dequeue() if answer is not None and identity(answer) not in self._there(key):
                 held = self.contents.get(key) or ()
-                assert isinstance(held, tuple), "queues hold many"
+                assert isinstance(held, tuple), "the contents of a queue are a tuple"
                 self.contents[key] = (*held, answer)  # type: ignore[arg-type]  # A single value.
             case Poll() if isinstance(answer, tuple):
                 held, new = self.contents.get(key) or (), self._not_put(key, answer[1::2])
-                assert isinstance(held, tuple), "logs hold many"
-                assert isinstance(new, tuple), "of many some are left"
+                assert isinstance(held, tuple), "the contents of a log are a tuple"
+                assert isinstance(new, tuple), "filtering a tuple gives a tuple"
                 self.contents[key] = (*held, *new)
                 for element in new:  # Later polls see the same element.
                     self._put(key, element)

@@ -32,7 +32,7 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
     """A call that sets ``key`` to ``replacement`` if it holds ``expected``.
 
     It returns the value that ``key`` held at that instant, so it succeeded exactly if that value
-    equals ``expected``.  A mismatch is therefore ``Ok`` too, and tells as much as a read does,
+    equals ``expected``.  A mismatch is therefore ``Ok`` too, and reveals as much as a read does,
     which keeps checking polynomial.
     """
 
@@ -213,7 +213,7 @@ _ANSWERED: Final = frozenset({Read, Send, Poll})
 
 
 def observes(call: Call, outcome: Outcome) -> bool:
-    """Return whether the outcome is an *observation*: whether it tells something about the state.
+    """Return whether the outcome is an *observation*: whether it reveals something about the state.
 
     A verdict rests on observations alone.  A read is one if it saw a value, by itself or within a
     transaction.  Nil and empty collections do not count, because a client that reads the wrong

@@ -145,7 +145,7 @@ def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
     where: Int32s | Int64s = flat[used]
     if where.max(initial=NO_VALUE) < 2 * flat.size:
         old = np.arange(where.max(initial=NO_VALUE) + 1)
-    else:  # Few numbers of many are used: sorting them is cheaper than a place for each.
+    else:  # The numbers are sparse: sorting them is cheaper than a table over their range.
         old, where = np.unique(where, return_inverse=True)
     first = np.full(old.size, where.size)
     first[where[::-1]] = np.arange(where.size)[::-1]  # The last assignment wins: the first use.
@@ -208,7 +208,7 @@ def observing(columns: Columns) -> Bools:
 
 
 _ANSWERS: Final[tuple[tuple[Value, ...], ...]] = ((), *((v,) for v in NOTHING), (False,), (True,))
-"""One answer of each kind: no value, each value that may tell nothing, and last any other value."""
+"""One answer of each kind: no value, each empty value, False, and True for all other values."""
 
 
 @cache

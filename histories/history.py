@@ -62,9 +62,9 @@ class History:
     ``ops`` is a tuple or equals one: a large history that is read from a file stays in columns and
     makes an ``Op`` whenever one is accessed.
 
-    ``last_reads_from`` tells when clients began to read what was left, after all faults were
-    healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is no run
-    of ours: then all reads count as last ones.
+    ``last_reads_from`` is when clients began their final reads, after all faults were
+    healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
+    one of our runs: then all reads count as final.
     """
 
     ops: tuple[Op, ...] | LazyOps

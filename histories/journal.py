@@ -21,7 +21,7 @@ from hearsay.histories.errors import MalformedHistory, UnreadableHistory, Unwrit
 from hearsay.histories.misfit import misfit_of
 
 LINE_BYTES_MAX: Final = 16 * 2**20
-"""Longer lines are refused, so that a file from a stranger cannot fill the memory."""
+"""Longer lines are refused, so that an untrusted file cannot fill the memory."""
 
 _QUOTED_MAX: Final = 60
 
@@ -60,7 +60,7 @@ class JournalWriter:
         except (ValueError, TypeError, OverflowError) as error:  # not a JSON value: caller's fault
             raise UnwritableHistory(str(self._path), f"{event!r}: {error}") from error
         try:
-            while line:  # one turn, unless the disk is nearly full
+            while line:  # one iteration, unless the disk is nearly full
                 line = line[os.write(self._descriptor, line) :]
         except OSError as error:
             self._failure = error.strerror or str(error)

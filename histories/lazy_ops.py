@@ -70,7 +70,7 @@ _MAKERS: Final[Mapping[str, Callable[[str, Any, Any], Call]]] = MappingProxyType
         "release": Release,
     }
 )
-"""From a function to its call, given the key and the values of ``argument`` and ``expected``."""
+"""For each function, a constructor of its call from the key, ``argument`` and ``expected``."""
 _MAKER_OF: Final = tuple(map(_MAKERS.get, FUNCTIONS))
 
 

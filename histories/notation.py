@@ -63,8 +63,10 @@ Clock: TypeAlias = Callable[[Nanos], str]
 
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
-"""Times that no system could reach tell only an order: those of a file without times are numbers of
-events, about two for each operation.  No run makes 20,000 calls in its first 410 microseconds.
+"""Times below ``_COUNTED_MAX`` plus this much per operation are taken for event numbers.
+
+A file without times numbers its events, about two for each operation.  Real times are far larger:
+no run makes 20,000 calls in its first 410 microseconds.
 """
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
@@ -144,7 +146,7 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
     """Return an operation as one line, as in ``process 4: read k7 -> 3 [1.204 s, 1.209 s]``.
 
     The node that was asked is named if it is known: ``process 4 at n1: read k7 -> 3 ...``.  Times
-    that only tell an order are printed as ``[events 17, 19]``.
+    that only give an order are printed as ``[events 17, 19]``.
 
     Args:
         op: The operation to print.
@@ -165,8 +167,8 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
 def clock_for(ops: Iterable[Op]) -> Clock:
     """Return the shortest clock that prints different times of these operations differently.
 
-    It prints seconds with 3, 6 or 9 decimals.  If all times are tiny for so many operations, it
-    prints them as numbers of events, because then they only tell an order.
+    It prints seconds with 3, 6 or 9 decimals.  If all times are too small to be real, it
+    prints them as numbers of events, because then they only give an order.
     """
     known = tuple(ops)
     last = max((op.index for op in known), default=0)
@@ -188,7 +190,7 @@ def clock_for_times(moments: Iterable[Nanos], last: int) -> Clock:
 
 
 def event_number(time: Nanos) -> str:
-    """Return a time that only tells an order as ``event 17``."""
+    """Return a time that only gives an order as ``event 17``."""
     return f"event {time}"
 
 

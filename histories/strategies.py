@@ -247,7 +247,7 @@ class _Drawn(NamedTuple):
 
 
 def _spans(*, ops_max: int, processes_max: int) -> st.SearchStrategy[list[_Span]]:
-    """Draw intervals in the order of invocation.  They shrink to fewer, one after the other."""
+    """Draw intervals in the order of invocation.  They shrink toward fewer, sequential ones."""
     drawn = st.builds(
         _Drawn,
         st.integers(0, processes_max - 1),

@@ -97,7 +97,7 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
         lists: Whether reads answer lists of elements rather than single values.
 
     Raises:
-        MalformedHistory: An operation is no transaction, a step writes to a list or appends to a
+        MalformedHistory: An operation is not a transaction, a step writes to a list or appends to a
             register, or a read of a list answered a single value.
 
     Cost: O(size of the history).
@@ -210,7 +210,7 @@ class _Table:
 
     def _seen_lists(self) -> tuple[Int64s, Int32s]:
         micro, count, begin = array("q"), array("q"), array("q")
-        # Most answers are the beginning of the longest one, and share its place in ``shown``.
+        # Most answers are a prefix of the longest one, and share its place in ``shown``.
         shown = array("i")
         for key, answers in enumerate(self._seen):
             micro.extend(self._seen_at[key])
@@ -258,9 +258,9 @@ def _shown(answer: Value, op: Op) -> tuple[Value, ...]:
 
 
 def _spelled(elements: tuple[Value, ...]) -> bytes:
-    """Return a text with which that of a longer list begins if its first elements are the same.
+    """Encode a list so that a prefix of the list gives a prefix of the bytes.
 
-    It tells 1, true and 1.0 apart, which Python does not.
+    The encoding tells 1, true and 1.0 apart, which Python does not.
     """
     return _encode(elements)[:-1] + b"," if elements else b""
 

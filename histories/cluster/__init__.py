@@ -1,1 +1,1 @@
-"""What happened in the cluster besides calls: faults, and what nodes say of themselves."""
+"""Events in the cluster other than client calls: faults, and the traces of nodes."""

@@ -17,8 +17,8 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
 
     ``workload`` and its ``options`` say what the run tested, so that the file can be judged by
     itself; ``workload`` is "" in a journal that no run wrote.  ``faults`` describes each planned
-    fault.  ``condition`` and ``consistency_model`` say what was asked of the answers, if that was
-    not what the workload asks by itself.
+    fault.  ``condition`` and ``consistency_model`` name the guarantee that the run checked, if it
+    differs from the workload's default.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -98,7 +98,7 @@ class NodeDied(Struct, frozen=True, kw_only=True, tag_field="event", tag="node_d
 
 
 class LogAlarm(Struct, frozen=True, kw_only=True, tag_field="event", tag="log_alarm"):
-    """A node has logged ``line``, which matches ``pattern``, and so must not be there."""
+    """A node has logged ``line``, which matches the forbidden ``pattern``."""
 
     time: Nanos
     node: str

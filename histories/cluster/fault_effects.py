@@ -1,4 +1,4 @@
-"""What each kind of fault does to nodes and links, for those who judge and draw a history.
+"""What each kind of fault does to nodes and links, for use by checkers and reports.
 
 A journal names a fault by its kind only.  Everything that depends on the kind (what may still be
 expected of the cluster, how the fault is coloured) is derived from the one table here.
@@ -14,7 +14,7 @@ class Effect(Flag):
     """What a fault does while it holds, or leaves behind."""
 
     NOTHING = 0
-    """Nothing that is known: faults of other projects' histories have kinds of their own."""
+    """No known effect.  Histories of other tools have kinds of faults that are not listed here."""
     CUTS_LINKS = auto()
     """Links carry nothing, in one direction at least."""
     DISTURBS_LINKS = auto()
@@ -27,14 +27,14 @@ class Effect(Flag):
     SHIFTS_CLOCK = auto()
     """The node's clock jumps or runs at a wrong rate."""
     TURNS_CLOCK_BACK = auto()
-    """The clock may show a time again that it has shown before."""
+    """The clock may go backwards."""
     HINDERS_DISK = auto()
     """Writes are slow or fail, and the node is told so."""
     FORGETS = auto()
-    """What the node was told to be durable may be gone."""
+    """Data that the disk had confirmed as durable may be lost."""
     CHANGES_MEMBERS = auto()
     HANDS_OVER = auto()
-    """A leader that works is replaced."""
+    """A healthy leader is replaced."""
 
 
 _EFFECTS: Final = {
@@ -55,7 +55,7 @@ _EFFECTS: Final = {
     Effect.HANDS_OVER: "transfer-leadership",
 }
 EFFECTS: Final = {kind: effect for effect, kinds in _EFFECTS.items() for kind in kinds.split()}
-"""The effects by the kind that a journal names."""
+"""The effects of each kind of fault, keyed by its name in the journal."""
 
 
 def effects_of(kind: str) -> Effect:

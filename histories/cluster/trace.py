@@ -1,8 +1,8 @@
 """The events that a consensus node records, in the order of its own steps.
 
 This is the file format between systems and the checkers of Raft's invariants.  Systems write it
-without importing this module, so any implementation of Raft may.  Only the order within one node is
-trusted, never the clocks of different nodes.
+without importing this module, so any implementation of Raft can use it.  Only the order within one
+node is trusted, never the clocks of different nodes.
 
 A line is one JSON object: ``{"type": "appended", "at": 81200, "index": 3, ...}``.  Every event is
 written before its effect becomes visible outside the node, and ``persisted`` only after the disk
@@ -35,8 +35,8 @@ class Booted(TraceEvent, frozen=True, tag="booted"):
     log.
 
     ``snapshot_index`` and ``image_digest`` describe the snapshot that the state machine starts
-    from; both are 0 without one.  ``recovering`` means that the node knows that all it had on disk
-    is lost, its votes too.  Until it has caught up, it takes no part in decisions.
+    from; both are 0 without one.  ``recovering`` means that the node knows that it has lost its
+    whole disk, including its votes.  Until it has caught up, it takes no part in decisions.
     """
 
     incarnation: int

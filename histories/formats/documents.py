@@ -17,7 +17,7 @@ from hearsay.histories.formats.source import BEGINNING, VALUE_MAX, Place, Progre
 from hearsay.histories.formats.syntax.edn import Fault, spans, unfinished, values, without_comments
 
 LONG: Final = 2**21
-"""Smaller files (in bytes) are read faster than the kernel for large ones could be loaded."""
+"""The file size in bytes from which loading the compiled kernel pays off."""
 
 _BLANK: Final = " \t\r\n,"
 _BRACKET: Final = re.compile(r"[\s,]*([\[(])")
@@ -85,7 +85,7 @@ class Documents:
                 span = list(spans(chunk.text))[number]
                 return chunk.place.after(chunk.text, span.fields.get(field, span.begin))
             number -= len(chunk.values)
-        raise AssertionError("an entry that was there a moment ago")
+        raise AssertionError("the entry was not found when the file was read again")
 
     def too_deep(self) -> MalformedHistory:
         """Return the error for a value that is nested too deeply, with its place."""
@@ -94,7 +94,7 @@ class Documents:
                 list(spans(chunk.text))
             except Fault as fault:
                 return self.source.broken(fault.problem, chunk.place.after(chunk.text, fault.at))
-        raise AssertionError("a depth that was there a moment ago")
+        raise AssertionError("no deeply nested value was found when the file was read again")
 
 
 def _next(
@@ -126,7 +126,7 @@ def _next(
 
 
 def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tuple[list[Data], int]:
-    """Return the values of ``text[:end]``, or else the whole ones of ``text``, and their end."""
+    """Parse ``text[:end]``, or failing that all complete values.  Return them and their end."""
     try:
         return read(text[:end]), end
     except (ValueError, RecursionError):

@@ -21,7 +21,7 @@ class Entry(Struct, frozen=True, kw_only=True, gc=False):
     """An invocation, or the completion of one.
 
     Attributes:
-        number: The position in the file, from 0, which finds line and column for an error.
+        number: The position in the file, from 0, used to find the line and column of an error.
         process: The logical client, 0 or more.  Clients that the file names get numbers here.
         type: "invoke", "ok", "fail" or "info".
         f: The name of the function, "" if the file gives none.

@@ -85,7 +85,7 @@ def _shown(source: Source, progress: Progress) -> Iterator[porcupine.Operation]:
 
 
 def _place(source: Source, format_: str, number: int, field: str) -> Place:
-    """Return where a field of the entry with this number stands in the file."""
+    """Return where a field of the entry with this number is in the file."""
     if format_ in _LOGS:
         return _log(source, format_).place_of(number, field)
     if format_ in {"porcupine-page", "isolation-text"}:

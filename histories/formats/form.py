@@ -1,7 +1,7 @@
 """A *form* says how other tools write the histories of one kind of test.
 
 Each workload and each model names the form of its histories; nothing is guessed from the names of
-functions.  The same ``add`` puts an element into a set or a number onto a counter, and the same
+functions.  The same ``add`` adds an element to a set or a number to a counter, and the same
 ``[1 2]`` is a key with its value or a single value: only the form knows.
 """
 
@@ -93,5 +93,5 @@ class Form(Protocol):
             answered: Its completion; ``None`` if there is none.
 
         Raises:
-            Unreadable: One of the two is not what such a test writes.
+            Unreadable: The invocation or the completion does not fit this form.
         """

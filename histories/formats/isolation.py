@@ -23,7 +23,7 @@ _ABORTED: Final = "-1"
 
 
 def entries_of(lines: Iterable[str]) -> list[Entry]:
-    """Return a completion for each transaction.  Raises ``Strange`` if a line is no step."""
+    """Return a completion for each transaction.  Raises ``Strange`` if a line is not a step."""
     transactions: dict[tuple[str, ...], list[list[Data]]] = {}
     first_lines: dict[tuple[str, ...], int] = {}
     written: set[tuple[int, int]] = set()

@@ -24,7 +24,7 @@ TYPES: Final = ("invoke", "ok", "fail", "info")
 
 
 class Strange(Exception):
-    """A value of the file is no entry.  ``field`` is the wrong field, "" if the whole is wrong."""
+    """A value in the file is not a valid entry.  ``field`` names the wrong field, or is ""."""
 
     def __init__(self, problem: str, number: int, field: str = "") -> None:
         super().__init__(problem)
@@ -35,7 +35,7 @@ class Strange(Exception):
 
 @dataclass(slots=True)
 class Jepsen:
-    """A reader that makes entries of maps.
+    """A reader that converts Jepsen's maps to entries.
 
     Attributes:
         renamed: Names of functions in the file, each with the name that it means.
@@ -93,7 +93,7 @@ class Jepsen:
     def _client(self, entry: Mapping[Data, Data], number: int) -> int:
         """Return the number of a client whose entry does not give it as a plain integer.
 
-        The client may have a name, or not even that.
+        The client may have a name, or no identifier at all.
         """
         name = entry.get("process", entry.get("client"))
         match name:
@@ -131,7 +131,7 @@ _FIELDS: Final = ("process", "type", "f", "time", "key")
 
 
 def _nanoseconds(time: Data) -> int | None:
-    """Return a time that is no integer in nanoseconds.  A time with a fraction is in seconds."""
+    """Convert a float time to nanoseconds.  A time with a fraction is taken to be in seconds."""
     if not isinstance(time, float) or not math.isfinite(time):
         return None
     return int(time) if time.is_integer() else round(time * 1e9)

@@ -69,7 +69,7 @@ def jepsen_edn(history: History) -> Iterator[str]:
     Values are pairs ``[key value]``, as with ``jepsen.independent``.  A compare-and-set that found
     another value is a failed one in Jepsen, and so is a put for another version.  An indeterminate
     call that was never answered ends with an ``:info`` at the end, as it does when Jepsen's client
-    loses patience.  If there are transfers, transactions are written as a bank's reads; if there
+    times out.  If there are transfers, transactions are written as a bank's reads; if there
     are other transactions, a single read or write is written as one, too.
     """
     end = _end(history)

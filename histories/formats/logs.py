@@ -5,7 +5,7 @@
     INFO  jepsen.util - 0	:invoke	:read	nil
 
 The first line is from ``history.txt``.  The second is from ``jepsen.log``, where many other lines
-stand between the entries.  The third is from the logs of an etcd test that Porcupine is tested
+appear between the entries.  The third is from the logs of an etcd test that Porcupine is tested
 with.
 """
 
@@ -38,7 +38,7 @@ class Log:
 
     Attributes:
         logged: Whether each line begins with what a logger writes before its message.
-        mixed: Whether other lines stand between entries.
+        mixed: Whether other lines appear between entries.
     """
 
     source: Source
@@ -49,7 +49,7 @@ class Log:
         """Yield each entry as a map, with the index of its line.
 
         Raises:
-            MalformedHistory: A line is no entry.
+            MalformedHistory: A line is not an entry.
             UnreadableHistory: The file cannot be opened or read.
         """
         lines = enumerate(self.source.lines(progress))
@@ -77,7 +77,7 @@ class Log:
         """Return where a field of the entry with this number begins, or else the entry."""
         line = next(islice(self.source.lines(), number, None))
         parts = self._pattern.fullmatch(line)
-        assert parts is not None, "it was an entry a moment ago"
+        assert parts is not None, "the line matched when the file was first read"
         known = field in parts.groupdict() and parts[field] is not None
         return Place(number + 1, parts.start(field if known else "process") + 1)
 
@@ -97,7 +97,7 @@ class Log:
 
     def _values(self, found: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
         """Return what follows the function in each line: a value, and perhaps an error."""
-        # What a nemesis says of itself need not be EDN.
+        # The value of a nemesis entry need not be EDN.
         texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in found]
         try:
             told = values("\n".join(texts))

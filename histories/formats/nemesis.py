@@ -28,12 +28,12 @@ _ENDED_BY: Final = {
     "strobe-clock": ("reset-clock",),
     "partition": ("heal",),
 }
-"""The functions that end what lasts.  What begins by "start-partition" ends by "stop-partition"."""
+"""The functions that end each lasting fault.  In addition, "stop-X" ends "start-X"."""
 
 
 @dataclass(slots=True)
 class _Fault:
-    """A fault of which the entries are still being read.
+    """A fault whose entries are still being read.
 
     ``told`` is the latest entry about its beginning, ``undone`` the latest one about its end.
     """
@@ -46,7 +46,7 @@ class _Fault:
 
     @property
     def lasts(self) -> bool:
-        """Return whether something must end the fault; others are over when they are done."""
+        """Return whether the fault lasts until another action ends it."""
         return self.begun.f in _ENDED_BY or self.begun.f.startswith("start-")
 
     def is_ended_by(self, f: str) -> bool:
@@ -57,7 +57,7 @@ class _Fault:
 def faults_of(
     nemesis: Sequence[Entry], clients: Sequence[Entry], times: Times
 ) -> tuple[FaultWindow, ...]:
-    """Return the faults that the entries of a nemesis tell of, in the order in which they began.
+    """Return the faults that the entries of a nemesis record, in the order in which they began.
 
     Args:
         nemesis: The entries of the nemesis, in the order of the file.

@@ -51,7 +51,7 @@ class Operation(NamedTuple):
 
 
 def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
-    """Yield the operations of a JSON file.  Raises ``Strange`` if a value is no operation."""
+    """Yield the operations of a JSON file.  Raises ``Strange`` if a value is malformed."""
     for number, value in maps:
         fields = _fields(value)
         called, returned = fields.get("call"), fields.get("return")

@@ -1,4 +1,4 @@
-"""Read a history file of any format; its content tells which format it is."""
+"""Read a history file of any format; the format is detected from the content."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
 """Errors in longer lines (in characters) have no column, because finding it would take too long."""
 _SCANNED_FROM: Final = 2**24
-"""Smaller journals (in bytes) are read faster than the kernel for large ones could be loaded."""
+"""The journal size in bytes from which loading the compiled kernel pays off."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,11 +45,11 @@ class Reading:
     Attributes:
         history: The operations.
         format: One of ``FORMATS``.
-        left_out: The reasons why entries or operations were left out, each with their number.
+        left_out: The reasons why entries or operations were left out, each with a count.
         torn: Describes the unfinished last line of a journal, if there is one.
         times: A sentence about how the times of the file were changed; "" if they were not.
-        timed: Whether the times are those of the file.  Otherwise they only tell an order.
-        events: At least those events of a journal that are no operations: faults, deaths, settling.
+        timed: Whether the times are those of the file.  Otherwise they only give an order.
+        events: A journal's events, such as faults and deaths.  Events of operations may be omitted.
     """
 
     history: History

@@ -25,7 +25,7 @@ _PACKED_TIMES: Final = 8
 
 _UNPACKED_FREE: Final = 2**28
 _UNPACKED_TIMES: Final = 200
-"""Files are refused that unpack to more than this many times their size.
+"""A file is refused if it unpacks to more than this many times its size.
 
 A file may always unpack to ``_UNPACKED_FREE`` bytes.
 """
@@ -118,7 +118,7 @@ class Source:
 
         Raises:
             UnreadableHistory: The file cannot be opened or read.
-            MalformedHistory: The file is no text, or is a small one that unpacks to a huge one.
+            MalformedHistory: The file is not text, or unpacks to an implausibly large size.
         """
         decoder = codecs.getincrementaldecoder("utf-8-sig")()
         place, taken, unpacked = BEGINNING, 0, 0
@@ -169,7 +169,7 @@ class Source:
 
     @contextmanager
     def _opened(self) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
-        """Open the file.  Yield it as stored, for its position tells the progress, and unpacked."""
+        """Open the file.  Yield the raw stream (to measure progress) and the unpacked stream."""
         is_packed = self.is_packed()
         with self.path.open("rb") as stored:
             if not is_packed:

@@ -1,4 +1,4 @@
-"""Find out when the calls of a foreign history began and ended, as far as its file tells.
+"""Find out when the calls of a foreign history began and ended, as far as its file shows.
 
 A file has an order and, mostly, times.  There are three cases:
 
@@ -22,7 +22,7 @@ from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 
 SLACK_NS: Final = 1_000_000
-"""How much later than it happened an event may be written, in nanoseconds."""
+"""The longest tolerated delay between an event and its being written, in nanoseconds."""
 
 YEARS_NS: Final = 10**17
 """Later times (beyond three years) come from a wall clock, not from the start of a run."""
@@ -36,7 +36,7 @@ class Times:
 
     Attributes:
         of: Nanoseconds from 0 on, one for each entry.
-        measured: Whether they are the times of the file.  Otherwise they only tell the order.
+        measured: Whether they are the times of the file.  Otherwise they only give the order.
         note: A sentence about how the times were changed, or "".
     """
 

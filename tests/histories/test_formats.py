@@ -481,6 +481,6 @@ def test_the_quick_way_finds_the_place_of_an_error(
         "{:index 7, :process 0, :type :invoke, :f :txn, :value [[:append 3 1]]}\n"
         "{:index 8, :process 0, :type :ok, :f :txn, :value [[:append 3 2]]}\n"
     )
-    with pytest.raises(MalformedHistory, match="other steps than the invocation") as caught:
+    with pytest.raises(MalformedHistory, match="have different steps") as caught:
         read_history(path, LISTS)
     assert (caught.value.line, caught.value.column, caught.value.field) == (2, 51, "value")

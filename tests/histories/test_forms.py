@@ -275,7 +275,7 @@ def test_early_reads_are_left_out_only_where_some_are_marked_as_final() -> None:
         (Logs(), ("txn", [["r", 1, None]], "ok", None), "not a possible step"),
         (Logs(), ("poll", None, "ok", {"x": 3}), "must answer pairs"),
         (REGISTERS, ("txn", [["append", 1, 2]], "ok", None), "[:w key value]"),
-        (LISTS, ("txn", [["r", 1, None]], "ok", [["r", 2, None]]), "other steps"),
+        (LISTS, ("txn", [["r", 1, None]], "ok", [["r", 2, None]]), "different steps"),
     ],
 )
 def test_what_such_a_test_does_not_write_is_an_error(

@@ -11,7 +11,7 @@ from hearsay.histories.formats.form import Form, Reading, Vocabulary
 
 @dataclass(frozen=True, slots=True)
 class NilIsAbsent:
-    """Another form, for which a read of nil found nothing, whatever format the file has."""
+    """A wrapper around a form: a read of nil means that the key was absent, in any file format."""
 
     form: Form
 

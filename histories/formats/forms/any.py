@@ -40,7 +40,7 @@ class AnyForm:
         return next((form for form in suited if _can_read(form, calls)), suited[1])
 
     def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
-        raise AssertionError("a form is suited to a file before it reads it")
+        raise AssertionError("call suited_to first, and read with the form that it returns")
 
 
 def _can_read(form: Form, calls: Iterable[Entry]) -> bool:

@@ -123,7 +123,7 @@ _SCALARS: Final = frozenset({int, str, float, bool, type(None)})
 
 
 def is_integer(value: Data) -> TypeGuard[int]:
-    """Return whether this is an integer; ``true`` is none."""
+    """Return whether this is an integer; booleans do not count."""
     return isinstance(value, int) and not isinstance(value, bool)
 
 

@@ -77,7 +77,7 @@ class Lists(Objects):
 class Queues(Objects):
     """The form of queues: ``:enqueue 3``, ``:dequeue`` of an element or nil, and ``:drain``.
 
-    A drain returns all elements that it took.  It stands for as many dequeues, each of which
+    A drain returns all elements that it took.  It stands for one dequeue per element, each of which
     happened at some time during the drain.
     """
 

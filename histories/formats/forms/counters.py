@@ -48,7 +48,7 @@ class Counters(Objects):
 
     def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
         if isinstance(call, Increment):
-            # If the invocation has a number, the answer only repeats it: it is no sum.
+            # If the invocation has a number, the answer only repeats it: it is not the sum.
             return Ok((told,)) if asked is None and is_integer(told) else Ok()
         if told is None:
             return NIL

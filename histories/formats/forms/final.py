@@ -15,7 +15,7 @@ EARLY: Final = LeftOut("reads before the final ones, which may be stale")
 
 @dataclass(frozen=True, slots=True)
 class FinalReads:
-    """Another form without early reads, if some are marked ``:final? true`` (as in Maelstrom)."""
+    """A wrapper around a form: if some reads are ``:final? true`` (Maelstrom), only those count."""
 
     form: Form
     marked: bool = False

@@ -29,7 +29,7 @@ class Logs:
 
     Attributes:
         starts: For each entry that answers polls, by its number, the offset in each log from which
-            its process reads on.
+            its process continues reading.
     """
 
     starts: Mapping[int, Mapping[str, int]] = field(default_factory=dict)
@@ -116,7 +116,7 @@ def _steps(entry: Entry) -> list[list[Data]]:
 
 
 def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:
-    """Return the send that a step stands for, and the offset that its completion tells."""
+    """Return the send that a step stands for, and the offset that its completion reports."""
     match step[2]:
         case [None | int() as offset, message] if ended:
             return Send(in_words(step[1]), scalar(message)), offset

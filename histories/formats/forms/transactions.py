@@ -68,7 +68,7 @@ class Transactions:
             return Indeterminate("the answer does not say what was read") if reads else Ok()
         steps = self._steps(answered)
         if tuple(self._step(step, answered) for step in steps) != micro:
-            raise Unreadable("the completion has other steps than the invocation", answered)
+            raise Unreadable("the completion and the invocation have different steps", answered)
         return Ok(tuple(self._seen(step) for step in steps if step[0] in _READS)) if reads else Ok()
 
     def _seen(self, step: list[Data]) -> Value:
@@ -133,9 +133,9 @@ _Steps: TypeAlias = list[_Append | _Read]
 class UsualOnLists(
     Entry, frozen=True, kw_only=True, gc=False, rename={"number": "index", "final": "final?"}
 ):
-    """An entry of a client, as nearly all in a long history of lists are written.
+    """A client's entry in the shape that nearly all entries of a list-append history have.
 
-    It is decoded from JSON in one go, which takes half the time of maps and lists.  ``number`` is
+    It is decoded from JSON in one go, twice as fast as into generic maps and lists.  ``number`` is
     Jepsen's own index, which nearly always is the position in the file.
     """
 

@@ -25,12 +25,13 @@ NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version"
 class Versions(Objects):
     """The form of ``:put [value version]``, and ``:get`` of ``[value version]``, nil for no key.
 
-    Either pair may also be a map, ``{:value "a" :version 3}``, and be in a pair with its key.  Or
-    the key stands beside it, ``[key value version]`` or ``{:key ...}``, and by itself in a get.
+    Either pair may also be a map, ``{:value "a" :version 3}``, and may be paired with its key.  The
+    key may also be inline, as in ``[key value version]`` or ``{:key ...}``.  The invocation of a
+    get may give just the key.
 
-    The service's errors tell more than ``:fail``: "ErrVersion" that the version was another,
+    The service's errors say more than ``:fail``: "ErrVersion" means that the version did not match,
     "ErrNoKey" that there was no key, "ErrMaybe" that the put is over and may have taken effect.
-    They stand in ``:error``, or as ``:err`` in the map.
+    They appear in ``:error``, or as ``:err`` in the map.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "put"}))

@@ -1,1 +1,1 @@
-"""Turn the text of EDN files and journals into values, before anybody asks what they mean."""
+"""Turn the text of EDN files and journals into values, without interpreting them."""

@@ -42,7 +42,7 @@ _SAME_IN_JSON: Final = re.compile(
 """Matches a string, or integers that are separated by one blank each.
 
 The repeated group looks ahead, so that it fails at its beginning or not at all: if it failed in its
-middle, Python 3.11.2 (Debian's) would take the half that fitted.
+middle, Python 3.11.2 (Debian's) would keep the partial match.
 """
 
 _TOKEN: Final = re.compile(
@@ -82,7 +82,7 @@ def values(text: str, *, is_long: bool = False, usual: type[Struct] | None = Non
     Args:
         text: Whole values.
         is_long: Whether loading a kernel pays off, because the text is a part of a large file.
-        usual: The values of a large file become such structs, as far as they have its fields.
+        usual: The struct type into which the values of a large file are decoded, if they fit.
 
     Raises:
         ValueError: The text holds anything else, or a part of a value; ``spans`` says what is

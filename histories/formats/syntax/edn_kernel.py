@@ -167,7 +167,7 @@ def _copy(text: UInt8s, out: UInt8s, to: int) -> int:
 
 @njit(cache=True)
 def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
-    """Copy a string with its quotes.  Return its end in ``text`` (-1 if strange) and in ``out``."""
+    """Copy a string with its quotes.  Return its end in ``text`` (-1 on failure) and in ``out``."""
     out[to] = 34
     at, to = at + 1, to + 1
     while at < text.size and text[at] >= 32:

@@ -48,13 +48,13 @@ from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.pairing import UNFINISHED, pair
 
 _BLOCK: Final = 2**22
-"""How many bytes are read at a time.  Before each block the tables grow by what it may hold."""
+"""How many bytes are read at a time.  The tables are enlarged before each block is scanned."""
 
 _LINE_BYTES_MIN: Final = 64
 """No line of an operation is shorter (in bytes), which limits how many a block holds."""
 
 _STRANGE_SHARE_MAX: Final = 0.05
-"""If the kernel does not know a larger share of the lines, the slower path is the faster one."""
+"""If the kernel fails on more than this share of the lines, ``read_journal`` is faster."""
 
 _ANSWERS_MIN: Final = np.array([not answers_with(call, 0) for call in SAMPLES], dtype=np.uint8)
 _ANSWERS_MAX: Final = np.array([answers_with(call, 1) for call in SAMPLES], dtype=np.uint8)
@@ -120,10 +120,10 @@ def _read(path: Path, tables: _Tables, progress: Callable[[int], None]) -> str |
 
 @dataclass(slots=True)
 class _Tables:
-    """The tables that the kernel fills.  Before each block they grow by what it may hold.
+    """The tables that the kernel fills.  They are enlarged before each block is scanned.
 
     ``calls`` and ``answers`` hold, by operation, what does not fit into columns; ``others`` has the
-    events that are no operations.
+    events that are not operations.
     """
 
     state: Int64s = field(default_factory=lambda: np.zeros(5, dtype=np.int64))
@@ -173,7 +173,7 @@ class _Tables:
         self.longs = _widened(self.longs, rows)
         self.smalls = _widened(self.smalls, rows)
         self.bytes_ = _widened(self.bytes_, rows)
-        # A text takes one byte more (a comma) than in its line, of which nothing else is kept.
+        # Only the texts of a line are kept, each with one extra byte (a comma).
         self.kept = _widened(self.kept, int(self.state[scanner.BYTES]) + 2 * size)
         texts = int(self.state[scanner.TEXTS]) + size // _LINE_BYTES_MIN * scanner.TEXTS_A_LINE_MAX
         self.ends = _widened(self.ends, texts + scanner.TEXTS_A_LINE_MAX + 1)
@@ -299,7 +299,7 @@ def _history(tables: _Tables, file: str) -> History:
 
 
 def _decoded(tables: _Tables) -> tuple[Value, ...]:
-    """Return all texts as values, unless one is not spelled as we would spell it."""
+    """Return all texts as values.  Decline the journal if a spelling differs from ours."""
     spelled = tables.kept[: tables.state[scanner.BYTES]].tobytes()
     array = b"[" + spelled[:-1] + b"]"
     values = msgspec.json.decode(array, type=tuple[Value, ...])

@@ -41,7 +41,7 @@ STRANGE: Final = -1
 """The result for a line that the kernel does not know; its caller may know it."""
 
 UNLAWFUL: Final = -2
-"""The result for a line that no history can have after the lines before it."""
+"""The result for a line that contradicts the lines before it."""
 
 TEXTS_A_LINE_MAX: Final = 3
 
@@ -273,7 +273,7 @@ def scan(
 
     Returns:
         Where it stopped, and why: 0 at ``end``, else ``STRANGE`` or ``UNLAWFUL`` at the beginning
-        of a line, of which nothing was taken.
+        of a line that was left unread.
     """
     at = begin
     while at < end:
@@ -331,7 +331,7 @@ def _invoked(
         return STRANGE
     key_begin, key_end = at, after
     at = after
-    # Check the whole line before keeping any of its texts, as it may turn out to be strange.
+    # Check the whole line before keeping any of its texts, as the result may be STRANGE.
     for field in range(_FIRST_FIELD[which], _FIRST_FIELD[which + 1]):
         at = _field_end(lines, at, field)
         if at < 0:
