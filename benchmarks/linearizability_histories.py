@@ -108,7 +108,7 @@ def register(ops: int, keys: int = 1) -> Run:
 
 
 def cas_register(ops: int) -> Run:
-    """Make reads, writes and compare-and-sets; half of the last fail and return what they found."""
+    """Make reads, writes and compare-and-sets; half of the compare-and-sets find another value."""
     rng = np.random.default_rng(2)
     run = Run.of(ops, rng)
     read, write, _ = calls = _numbered("read", "write", "cas")

@@ -94,7 +94,7 @@ def object_history(case: Case, seed: int) -> History:
 
 
 def _more_changes(ops: list[Op]) -> list[Op]:
-    """Return reads of one new client, each of which sees another value than the one before."""
+    """Return reads of one new client, each of which sees a different value from the one before."""
     crashed = sum(isinstance(op.outcome, Indeterminate) for op in ops)
     end = max(op.completed for op in ops if op.completed != FOREVER)
     process = ProcessId(1 + max(op.process for op in ops))
@@ -112,7 +112,7 @@ def _more_changes(ops: list[Op]) -> list[Op]:
 
 
 def _mix_up(ops: list[Op], rng: random.Random) -> None:
-    """Let three late calls return what others of their kind did; one that failed succeeds."""
+    """Replace three late outcomes, failures included, with random answers of similar calls."""
     late = range(int(0.95 * len(ops)), len(ops))
     telling = [at for at in late if _tells(ops[at].outcome)]
     for at in telling[:3]:
@@ -159,7 +159,7 @@ def simulated(case: Case, rng: random.Random) -> History:
 
 
 class _Interval(NamedTuple):
-    """When an operation took effect, or ``FOREVER``; its number, its client, and its ends."""
+    """When an operation took effect, or ``FOREVER``; its number, its client, start and end."""
 
     effect: int
     number: int

@@ -125,4 +125,4 @@ OBJECTS: Final[Mapping[str, tuple[Any, Callable[[Any, Turn], Taken]]]] = Mapping
         "mutex": (None, _mutex),
     }
 )
-"""The state that an object begins with, and its next call, by the name of its model."""
+"""For each model, the initial state and a function that draws and executes the next call."""

@@ -22,7 +22,7 @@ Address = tuple[str, int]
 
 ECHO: Final = b"e"
 SWALLOW: Final = b"s"
-"""The first byte that a client sends: whether it wants an echo, or only to hear that all came."""
+"""The first byte that a client sends: it asks for an echo, or only for an acknowledgement."""
 PIECE: Final = 1 << 20
 DEADLINE_S: Final = 120.0
 _HOST: Final = "127.0.0.1"
@@ -160,7 +160,7 @@ def crowd(address: Address, count: int) -> tuple[int, int, int]:
     """Open ``count`` connections, then let all of them echo at once.
 
     Returns:
-        How many echoed; how long opening took, and echoing, in nanoseconds.
+        The number of connections that echoed, and the nanoseconds that opening and echoing took.
     """
     before = now_ns()
     connections = [_connect(address, ECHO) for _ in range(count)]

@@ -5,7 +5,8 @@
 It prints, for each size, what rendering costs, how large the page is, how long it takes to open,
 and the time between frames while the view moves for 120 frames: first over the whole run, where
 every operation is visible, then over a tenth of it. On a busy machine frames are late. The CPU time
-that all threads of the browser use for a frame is an upper bound for an idle one.
+that all threads of the browser use for a frame is an upper bound for the frame time on an idle
+machine.
 """
 
 from __future__ import annotations

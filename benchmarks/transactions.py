@@ -313,7 +313,7 @@ def recorded(manifest: Path) -> Iterator[Measured]:
     """Measure how long the recorded histories of databases take on average, once they are read.
 
     The manifest lists files, the arguments with which ``hearsay check`` judges each, and verdicts.
-    Those of registers in its folder ``isolation`` are taken.
+    Only the register histories in the folder ``isolation`` are used.
     """
     histories = [
         (case["args"].split()[-1], case["expected"], read_history(file, REGISTERS).history)

@@ -48,7 +48,7 @@ class Funds(Enum):
     """The balances of the accounts at the start."""
 
     BORROWED = "borrowed"
-    """Nothing: an account that gives money owes it."""
+    """All accounts start at 0 and may go negative."""
 
     GIVEN = "given"
     """The balances that the first snapshot shows; no account may owe money."""

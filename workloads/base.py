@@ -32,7 +32,7 @@ class Workload(Protocol):
         """Return how other tools write the histories of such a test."""
 
     def generator(self, rng: random.Random) -> Generator:
-        """Return the calls of the main phase, without end; all chance comes from ``rng``.
+        """Return the calls of the main phase, without end; all randomness comes from ``rng``.
 
         They write no value twice to a key, so that a read reveals which write it saw.  If a
         workload repeats values, its module docstring says so.

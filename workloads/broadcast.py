@@ -60,7 +60,7 @@ class Broadcast:
         return keyed_calls(mix, partial(call, mix), draws_from(rng))
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        # Read every set once more: what its last reader missed would otherwise seem lost.
+        # Read every set once more: elements that its last reader missed would otherwise seem lost.
         count = max((int(call.key[1:]) + 1 for call in calls), default=0)
         return each_when_settled([Read(f"k{number}") for number in range(count)])
 

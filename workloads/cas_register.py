@@ -1,9 +1,9 @@
 """Compare-and-sets on registers that hold only a few different values (Jepsen's cas-register).
 
-The same few values return all the time.  So a read does not reveal which write it saw, and a
+The same few values recur all the time.  So a read does not reveal which write it saw, and a
 compare-and-set may succeed by chance.
 
-Finds: what register finds, and bugs that show only when a value returns: a compare-and-set that is
+Finds: what register finds, and bugs that show only when a value recurs: a compare-and-set that is
 executed again after somebody restored the value that it expects.
 Misses: more stale reads than register, as a stale value may equal the current one.  Checking is
 also slower, so keys are replaced sooner.

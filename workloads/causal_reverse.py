@@ -3,8 +3,8 @@
 A read that sees a write must also see every write that was acknowledged before that one was sent.
 This is the order of real time, which serializability alone does not promise.
 
-Finds: transactions that are serializable but not strictly so: writes that take effect in another
-order than clients were told, for example because clocks decide the order.
+Finds: transactions that are serializable but not strictly so: writes that take effect in a
+different order than clients were told, for example because clocks decide the order.
 Misses: the order of two writes made at the same time, which nobody knows (see long-fork), and
 whatever happens to a register after its only write.
 """

@@ -60,7 +60,7 @@ from hearsay.workloads.errors import UnsupportedCall
 
 
 def request_of(call: Call, consistency: Consistency) -> Request:
-    """Return the request that makes ``call``; ``consistency`` is that of reads.
+    """Return the request that makes ``call``; ``consistency`` applies to reads.
 
     Raises:
         UnsupportedCall: The store has no such command; the workload must make the request itself.
@@ -113,7 +113,7 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
         case Append(key=key, element=element):
             return (core.Append(key, _stored(element)),)
         case Send(key=key, element=element):
-            # The length of the list right after the append tells the offset of the element.
+            # The length of the list right after the append gives the offset of the element.
             return core.Append(key, _stored(element)), core.Get(key)
         case _:
             assert_never(step)

@@ -1,6 +1,6 @@
 """Values that are sent and must come back (Maelstrom's echo): the simplest test of a new system.
 
-Each answer is compared with what its own call sent, and with nothing else.  This tells whether
+Each answer is compared with what its own call sent, and with nothing else.  This shows whether
 clients, calls and answers fit together, before any harder test.  On the built-in store an echo is a
 transaction that writes the value and reads it back.
 

@@ -8,7 +8,8 @@ Finds: two transactions that each missed what the other inserted, into the other
 or into the same one (lost update), and whatever else is not serializable, such as reads of refused
 inserts.
 Misses: predicates over rows that nobody names, which a key-value store does not have; and stale
-reads, which serializability allows.  The workload append finds stale reads, also in the same files.
+reads, which serializability allows.  The workload append finds stale reads, and can check the same
+files.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Logs with offsets: clients send messages and poll them (Jepsen's and Maelstrom's Kafka test).
 
-Each message is sent once, and the answer tells its offset.  A consumer polls a log from where it
+Each message is sent once, and the answer gives its offset.  A consumer polls a log from where it
 stopped, at whichever node it talks to, so it may see messages late.
 
 Finds: acknowledged messages that are never polled although later ones are (lost-write), messages at
@@ -8,7 +8,8 @@ two offsets (duplicate), offsets with two messages (inconsistent-offsets), consu
 messages (poll-skip) or get them again (nonmonotonic-poll), producers whose messages change places
 (nonmonotonic-send), and refused messages that are polled (G1a).
 Misses: messages lost from the end of a log, which look like late ones and are only counted.  In
-files of other tools also cycles of writes across logs (G0), which Kafka allows; log finds them.
+files of other tools it also misses cycles of writes across logs (G0), which Kafka allows; the
+workload log finds them.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class Consumers:
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         step, inner = self.inner.next(context)
-        assert isinstance(inner, KeyedCalls), "it stays what it is"
+        assert isinstance(inner, KeyedCalls), "KeyedCalls always returns a KeyedCalls"
         match step:
             case Invoke(process=process, call=Txn(key=key, micro=(Poll(start=None),))):
                 start = self.offsets.get(process, {}).get(key, 0)
@@ -59,7 +60,7 @@ class Consumers:
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
-        assert isinstance(inner, KeyedCalls), "it stays what it is"
+        assert isinstance(inner, KeyedCalls), "KeyedCalls always returns a KeyedCalls"
         process, offsets = completion.process, dict(self.offsets)
         match completion.call, completion.outcome:
             case _, Indeterminate():

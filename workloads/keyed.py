@@ -198,7 +198,7 @@ def read_recent(calls: Iterable[Call], keys_max: int) -> Generator:
 
 
 def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
-    """Return a read of each key, or a transaction that reads all that transactions on it used."""
+    """Return a read of each key, or a transaction that reads every subkey used under it."""
     used: dict[str, set[str]] = {}
     for call in reversed(tuple(calls)):
         steps = call.micro if isinstance(call, Txn) else ()
@@ -223,7 +223,7 @@ class KeyedWorkload(Generic[Chosen]):
     Attributes:
         call: Makes the next call on a key, as ``MakeCall`` does, under the options.
         objects: How other tools write the histories of such objects.
-        judges: The checkers, beside the one that demands enough answers.
+        judges: The checkers, in addition to ``VacuityChecker``.
         eventual: The checkers instead of ``judges`` if the objects need only converge.
         around: Wraps the generator of the calls that ``call`` makes.
         last: Makes the final generator from the latest calls and the number of keys to look at.
@@ -274,7 +274,7 @@ class KeyedWorkload(Generic[Chosen]):
 def reads_and(
     change: Callable[[Key, int], Call],
 ) -> Callable[[MixOptions, Key, ProcessId, int], Call]:
-    """Mix reads with the calls that ``change`` makes of a key and a random number."""
+    """Mix reads with the calls that ``change`` builds from a key and a random number."""
 
     def call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Call:
         del process

@@ -5,8 +5,8 @@ which must grow from one holder to the next (Kleppmann 2016).  If nobody knows w
 a lock or gave it back, its successor releases the lock in its name.  With hold-ms a process keeps
 each lock for a while, and does nothing else: a lease must not end meanwhile.
 
-Finds: a lock held by two at a time, a release by a process that does not hold the lock, and a token
-that does not grow: the effects of a compare-and-set that must not succeed.
+Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
+a token that does not grow: the effects of a compare-and-set that must not succeed.
 Misses: stale reads, because nothing is read, and the updates that are lost when two clients work
 under one lock.  (The system etcd_lock shows these: it makes the calls of other workloads under a
 lock.)  A lock shows little while a process holds it, and nothing more if nobody knows whether that
@@ -99,7 +99,7 @@ def _owner(release: Release) -> int:
 
 
 def _held(calls: KeyedCalls) -> Generator:
-    assert isinstance(calls.options, LockOptions), "they are those of this workload"
+    assert isinstance(calls.options, LockOptions), "the lock workload has LockOptions"
     return LockCalls(calls, Nanos(calls.options.hold_ms * 1_000_000))
 
 

@@ -1,7 +1,7 @@
 """Batches of raw entries in the replicated log itself (``put_all``), read back from any node.
 
 The store does not interpret these entries.  A read shows what one node has applied: it may be
-behind, but must be a prefix of the one log.  The entries of a batch stand together; an entry
+behind, but must be a prefix of the one log.  The entries of a batch are adjacent; an entry
 without content is a batch of its own.  At the end one more batch is acknowledged before the log is
 read, so that whatever is missing before it is lost.
 
@@ -84,7 +84,7 @@ class RawLog:
         only_appends = LogOptions(batch_max=1, reads_percent=0, empty_percent=0)
         last = UntilOk(LogCalls(only_appends, Draws(0), sent))
         reads = Delay(LAST_READS_APART, Repeat(once(Read(LOG)), LAST_READS))
-        # The driver repeats the first call until the cluster has recovered, so that is a read.
+        # The driver repeats the first call until the cluster has recovered, so it must be a read.
         return Phases((once(Read(LOG)), last, EachWorker(reads)))
 
     def to_request(self, call: Call) -> Request:

@@ -74,7 +74,7 @@ class MiniWorkload:
 
 @dataclass(frozen=True, slots=True)
 class MiniCalls:
-    """Generates transactions without end; ``keys`` has the numbers of keys and last writes."""
+    """Generates transactions without end; ``keys`` has each key's number and last value written."""
 
     options: MiniOptions
     keys: tuple[tuple[int, int], ...]

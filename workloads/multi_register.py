@@ -3,7 +3,7 @@
 An operation is a transaction on one group.  It reads some of its registers and writes others, each
 value only once.  Groups are independent objects, each checked for linearizability by search.
 
-Finds: stale, torn and skewed reads, and transactions of which single writes appear or vanish:
+Finds: stale, torn and skewed reads, and transactions that take effect only in part:
 everything that strict serializability forbids within a group, real-time order included.
 Misses: anomalies between groups.  If many calls on a group have an unknown outcome, the search may
 give up and the verdict is inconclusive (wr and append can judge any number).

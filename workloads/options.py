@@ -20,7 +20,7 @@ Setting: TypeAlias = int | str
 Options = TypeVar("Options")
 
 NUMBER_MAX: Final = 1_000_000
-"""The largest number that any option may have: some say how much is held in memory."""
+"""The largest number that any option may have: some options determine memory use."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,8 +28,8 @@ class Option:
     """One option that users can set.
 
     Attributes:
-        name: As it is typed.
-        meaning: In a few words.
+        name: The name that users type.
+        meaning: A short description, for the help text.
         default: The value if nobody sets one.
         words: The possible values, if they are words.
         least, most: The smallest and the largest value, if it is a number.
@@ -70,7 +70,7 @@ def options_of(value: Hashable) -> tuple[Option, ...]:
 
 
 def with_settings(value: Options, settings: Mapping[str, Setting]) -> Options:
-    """Return ``value`` with the fields changed that ``settings`` names.
+    """Return ``value`` with ``settings`` applied to its fields.
 
     Raises:
         BadOption: A setting is out of range.
@@ -103,7 +103,7 @@ def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dic
     """Parse ``texts`` such as "keys-active=3"; ``what`` is the name of whatever has these options.
 
     Raises:
-        BadOption: A text has another form, names an unknown option or one twice, or its value is
+        BadOption: A text is not NAME=VALUE, names an unknown or repeated option, or its value is
             out of range.
     """
     by_name = {one.name: one for one in known}

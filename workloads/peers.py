@@ -21,8 +21,8 @@ class Peer:
 
     Attributes:
         workload: The name of our workload that is the same test.
-        settings: Options with which our workload makes such calls, and demands no more than theirs.
-        initial: The value that every object has there at first; ``None`` for none.
+        settings: Options that make our workload match the calls and demands of the other test.
+        initial: The initial value of every object in that test; ``None`` if they start empty.
     """
 
     workload: str
@@ -60,15 +60,15 @@ PEERS: Final[Mapping[str, Peer]] = MappingProxyType(
         "txn-rw-register": Peer("wr"),
     }
 )
-"""The tests by the names that other tools use.  A name that is also ours means theirs only in their
-own files."""
+"""The tests by the names that other tools use.  If we use the same name, the other tool's meaning
+applies only to files of other tools."""
 
 
 def meant_by(name: str, *, theirs: bool) -> Peer:
     """Return the test that ``name`` means.
 
     Args:
-        name: Ours or another tool's; it need not exist.
+        name: The name of a test, ours or another tool's; it need not exist.
         theirs: Whether another tool wrote the history, so that its names take precedence.
     """
     peer = PEERS.get(name)

@@ -6,8 +6,7 @@ use the same few registers, so most first attempts fail: this is the loop of opt
 control.
 
 Finds: lost updates, and swaps that succeed twice or against a value that was gone.  With
-``retries=exactly-once`` also swaps that the cluster executes again or answers with the answer of
-another.
+``retries=exactly-once`` it also finds swaps that are executed twice or get another swap's answer.
 Misses: anomalies that only blind writes show, as there are none, or that need several keys.
 """
 

@@ -1,14 +1,14 @@
-"""Independent registers: reads, writes and compare-and-sets of values that never return.
+"""Independent registers: reads, writes and compare-and-sets of values that never recur.
 
 Every value is written only once to its key.  Most compare-and-sets expect the value that the key
-was last seen to hold.  A third of them expects no value, which is wrong after the first write.  So
+was last seen to hold.  A third of them expect no value, which is wrong after the first write.  So
 some must fail, however fast the system is.  A compare-and-set that fails returns the value that it
 found, so it reveals as much as a read.
 
 Finds: stale and dirty reads, lost and repeated writes, compare-and-sets that succeed twice, and
 answers that belong to another call.
 Misses: anomalies that need more than one key (see multi-register, append), and those that show only
-when a value returns (see cas-register).
+when a value recurs (see cas-register).
 """
 
 from __future__ import annotations

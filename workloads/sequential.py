@@ -83,7 +83,7 @@ class Trails:
         return Invoke(process, Write(_register(trail.group, trail.written), 1)), after
 
     def update(self, completion: Completion) -> Generator:
-        """Go on in the group if the write was acknowledged; otherwise nobody writes to it again."""
+        """Advance to the next register if the write was acknowledged; else abandon the group."""
         if not isinstance(completion.call, Write):
             return self
         trails: list[tuple[int, Trail]] = []

@@ -4,9 +4,9 @@ A session is a process.  Monotonic reads: the session sees again what it has see
 writes: it sees what it appended.  Monotonic writes, and writes follow reads: a new element of the
 session comes after all elements that it had appended or seen before.
 
-Finds: a broken guarantee, by name, of a client that moves to a node that is behind
-(``clients=roaming`` and ``--reads local`` break the first two without any bug), or of a cluster
-that lost or repeated what it had acknowledged.
+Finds: which guarantee is broken when a client moves to a node that is behind
+(``clients=roaming`` and ``--reads local`` break the first two without any bug), or when a cluster
+loses or repeats what it had acknowledged.
 Misses: what a process cannot know, such as writes of others that it never saw (see list), and
 guarantees between keys (see causal).
 """

@@ -1,4 +1,4 @@
-"""Registers with versions, written only for the current one (as in MIT's course 6.5840).
+"""Registers with versions, where a put must name the current version (as in MIT's course 6.5840).
 
 A put names the version that its client knows, and takes effect only if that is still the current
 one.  A read returns the value and its version.  So of all clients that write for one version, one
@@ -21,7 +21,7 @@ from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions, reads_and
 
 
 def _put(key: Key, number: int) -> Call:
-    """Return a put for the latest known version, or for one in eight the version before it."""
+    """Return a put for the latest known version, or, one time in eight, for the version before."""
     known = key.observed if isinstance(key.observed, int) else 0
     late = number // 100 % 8 == 0
     return Put(key.name, key.unique, max(known - late, 0))

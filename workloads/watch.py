@@ -1,6 +1,6 @@
 """Watches: clients write events to a few logs, and others watch them from a revision on (etcd).
 
-Each write is a transaction of one event or several, and its answer tells their revisions.  A watch
+Each write is a transaction of one event or several, and its answer gives their revisions.  A watch
 returns the events that it has seen, and the next call continues after them.  Some watches start
 again at the latest known write.  A log may be a group of keys that one watch covers, or anything
 else that keeps events in an order.  For a client, writes and watches are both a ``Txn``: a write
@@ -8,7 +8,7 @@ has a ``Send`` for each event, a watch has one ``Poll``, and revisions are their
 
 Finds: events that a watch passes over (missed-event), shows twice (duplicate-event), in the wrong
 order (misordered-events) or before they are written (future-event), events that nobody wrote
-(unwritten-event), and transactions of which a watch shows a part (torn-transaction).
+(unwritten-event), and transactions of which a watch shows only part (torn-transaction).
 Misses: watches that fall silent, which look like late ones; what they miss is only counted.
 """
 

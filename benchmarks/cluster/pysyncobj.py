@@ -29,7 +29,7 @@ class PySyncObjCluster:
 
     durability = (
         "NOT synced: its journal is written through mmap, which nothing syncs before it"
-        " answers (0.3: only at a clean end), so a power loss takes acknowledged writes"
+        " answers (0.3: only at a clean end), so a power cut loses acknowledged writes"
     )
 
     def __init__(self, directory: Path, *, batch: bool) -> None:

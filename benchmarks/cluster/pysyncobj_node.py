@@ -1,4 +1,4 @@
-"""Run one PySyncObj node, which also makes the load if it leads.
+"""Run one PySyncObj node, which also generates the load if it leads.
 
 PySyncObj's users call a replicated method inside a node's own process, so the benchmark does, too.
 There is no link to a client, which is to its advantage. Each line on stdin is a request in JSON,

@@ -170,9 +170,9 @@ class Stagger:
     """Makes one call per ``interval`` nanoseconds on average, over all processes together.
 
     The gaps are uniform in [0, 2 ``interval``) and counted from when the last call was due, so that
-    late questions do not lower the rate.  Calls that had to wait for a free process are caught up
-    on, but only up to ``BACKLOG_INTERVALS_MAX`` intervals: more would be a burst that nobody asked
-    for.
+    calling ``next`` late does not lower the rate.  Calls that had to wait for a free process are
+    made up later, but only up to ``BACKLOG_INTERVALS_MAX`` intervals: more would be a burst that
+    nobody asked for.
     """
 
     interval: Nanos

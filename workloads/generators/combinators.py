@@ -47,9 +47,9 @@ class Sleep:
 
 @dataclass(frozen=True, slots=True)
 class Map:
-    """Replaces each call of ``inner`` by what ``change`` makes of it.
+    """Replaces each call of ``inner`` with ``change(call)``.
 
-    ``inner`` is told of the completions of the changed calls; nothing turns them back.
+    ``inner`` receives the completions of the changed calls, not of its original ones.
     """
 
     change: Callable[[Call], Call]
@@ -202,7 +202,7 @@ class UntilOk:
 
 @dataclass(frozen=True, slots=True)
 class EachProcess:
-    """Gives every process its own copy of ``original``, also the successors of retired ones."""
+    """Gives every process its own copy of ``original``, including successors of retired ones."""
 
     original: Generator
     copies: tuple[tuple[ProcessId, Generator], ...] = ()
@@ -223,7 +223,7 @@ class EachProcess:
                     pass
                 case _:
                     assert_never(step)
-        # A process with a call in flight may yet be retired, and its successor begins anew.
+        # A process with a call in flight may yet be retired, and its successor starts over.
         return (Pending(until) if left else EXHAUSTED), self._with(copies, context.concurrency)
 
     def update(self, completion: Completion) -> Generator:
@@ -338,7 +338,7 @@ _NOTHING = _Nothing()
 
 
 def _inward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
-    """Return the number that a part gives to ``process``: its worker is still the remainder."""
+    """Renumber ``process`` for a part, so that its worker is the new number modulo ``count``."""
     generation, worker = divmod(process, workers)
     return ProcessId(generation * count + worker - first)
 

@@ -1,8 +1,9 @@
 """Random numbers as values, so that a generator can be asked twice.
 
-A ``random.Random`` inside a generator would change with every question, and so would the next
-answer.  SplitMix64 (Steele, Lea & Flood 2014) needs 64 bits of state, which fit in an immutable
-integer, and only whole-number arithmetic, so that a seed means the same on every machine.
+A ``random.Random`` inside a generator would change on every call of ``next``, so asking twice would
+give different answers.  SplitMix64 (Steele, Lea & Flood 2014) needs 64 bits of state, which fit in
+an immutable integer, and only whole-number arithmetic, so that a seed means the same on every
+machine.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ def draw(draws: Draws) -> tuple[int, Draws]:
 
 
 def redrawn(generator: Any, rng: random.Random) -> Any:
-    """Return ``generator`` as it is, except that it goes on with new streams from ``rng``.
+    """Return a copy of ``generator`` whose random streams are reseeded from ``rng``.
 
     Generators are dataclasses, which keep their streams in fields named ``draws``, at any depth.
     """

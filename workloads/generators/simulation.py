@@ -1,4 +1,4 @@
-"""Run a generator in virtual time, against a system that the caller imagines."""
+"""Run a generator in virtual time, against a fake system that the caller supplies."""
 
 from __future__ import annotations
 
