@@ -43,7 +43,6 @@ from hearsay.checker.linearizability.near_linear.items import (
     pair_part,
 )
 from hearsay.checker.linearizability.near_linear.trees import last_of
-from hearsay.histories.call import Value
 from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
@@ -91,16 +90,9 @@ def _ranks(rows: Rows) -> Int64s | None:
     if kinds - {int} and kinds - {str}:
         return None
     rank = np.full(len(rows.values) + 1, -1, dtype=np.int64)
-    rank[named[_ascending(values)]] = np.arange(named.size)
+    ascending_values = sorted(range(named.size), key=values.__getitem__)  # type: ignore[arg-type]
+    rank[named[ascending_values]] = np.arange(named.size)
     return rank
-
-
-def _ascending(values: list[Value]) -> Int64s:
-    try:
-        return np.argsort(np.array(values, dtype=np.int64), kind="stable")
-    except (ValueError, OverflowError):
-        order = sorted(range(len(values)), key=values.__getitem__)  # type: ignore[arg-type]
-        return np.array(order, dtype=np.int64)
 
 
 def _answer(rows: Rows, key: int, rank: Int64s, code: int, core: list[int]) -> Answer[Clash]:

@@ -172,3 +172,10 @@ def test_one_key_is_judged_like_many() -> None:
 def test_what_no_algorithm_covers_is_left_alone(initial: Scalar, model: str, applies: bool) -> None:
     columns = to_columns(())
     assert isinstance(dispatch(columns, model, initial), Linearizable) is applies
+
+
+@pytest.mark.parametrize(("first", "expected"), [('"10"', Linearizable), ('"9"', Clash)])
+def test_priorities_that_are_digits_are_ordered_as_text(first: str, expected: type) -> None:
+    puts = '0: enqueue q "9": done [0, 1]\n0: enqueue q "10": done [2, 3]\n'
+    history = parse_history(f"{puts}0: dequeue q -> {first} [4, 5]")
+    assert isinstance(dispatch(history.columns(), "priority-queue"), expected)
