@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/binary"
+	"hash/fnv"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -28,16 +29,23 @@ const absent = -2
 // The names of the models are those of Hearsay. All states can be compared with ==.
 var models = map[string]porcupine.Model{
 	"cas-register": {Init: initially(absent), Step: register},
-	"kv":           {Init: initially(""), Step: text, Partition: by(key)},
+	"kv":           {Init: initially(""), Step: text, Hash: hashed, Partition: by(key)},
 	"set":          {Init: initially(false), Step: element, Partition: by(argument)},
-	"queue":        {Init: initially(""), Step: queue},
-	"stack":        {Init: initially(""), Step: stack},
+	"queue":        {Init: initially(""), Step: queue, Hash: hashed},
+	"stack":        {Init: initially(""), Step: stack, Hash: hashed},
 	"counter":      {Init: initially(0), Step: counter},
 	"mutex":        {Init: initially(false), Step: mutex},
 }
 
 func initially(state interface{}) func() interface{} {
 	return func() interface{} { return state }
+}
+
+// hashed lets Porcupine tell many states apart without comparing them.
+func hashed(state interface{}) uint64 {
+	hash := fnv.New64a()
+	hash.Write([]byte(state.(string)))
+	return hash.Sum64()
 }
 
 func register(state, in, out interface{}) (bool, interface{}) {

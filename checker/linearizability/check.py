@@ -20,6 +20,7 @@ from hearsay.checker.linearizability.engines import (
     NEAR_LINEAR,
     SMALL_OPS_MAX,
     SMALL_STATES_MAX,
+    TINY_OPS_MAX,
     find,
 )
 from hearsay.checker.linearizability.explanation.explain import explain
@@ -108,15 +109,19 @@ def check(
     # Importing numba takes longer than searching a small, easy history.
     if len(history.ops) <= SMALL_OPS_MAX:
         easy = replace(budget, states_max=min(EASY_STATES_MAX, budget.states_max))
-        judged = {key: _judge_at_the_door(key, part, known, easy) for key, part in parts.items()}
+        judged = {key: _judge_guarded(parts, known, easy, SMALL_OPS_MAX, key) for key in parts}
     judged |= _judge_near_linear(history, parts, _undecided(parts, judged), known, budget)
     hard = _undecided(parts, judged)
+    # The near-linear algorithms have imported numba, unless the model is a user's own.  Only the
+    # search in Python can keep to a tiny budget.
+    prefers_python = known_as(known) is None or budget.states_max <= EASY_STATES_MAX
+    small_ops_max = SMALL_OPS_MAX if prefers_python else TINY_OPS_MAX
     # Two rounds: a small budget for every hard key, then the full budget for the undecided ones.  A
     # single hard key skips the first round, as it cannot starve others.
     for states_max in dict.fromkeys((min(SMALL_STATES_MAX, budget.states_max), budget.states_max)):
         if len(hard) > 1 or states_max == budget.states_max:
             more = replace(budget, states_max=states_max)
-            judge = partial(_judge_named, parts, known, more)
+            judge = partial(_judge_guarded, parts, known, more, small_ops_max)
             judged |= dict(zip(hard, each(judge, hard), strict=True))
             hard = _undecided(hard, judged)
     return _summary(history, [judged[key] for key in parts])
@@ -213,16 +218,12 @@ def _judge_near_linear(
     return judged
 
 
-def _judge_named(
-    parts: Mapping[str, _Part], model: Model[State], budget: Budget, key: str
+def _judge_guarded(
+    parts: Mapping[str, _Part], model: Model[State], budget: Budget, small_ops_max: int, key: str
 ) -> KeyVerdict:
-    return _judge_at_the_door(key, parts[key], model, budget)
-
-
-def _judge_at_the_door(key: str, part: _Part, model: Model[State], budget: Budget) -> KeyVerdict:
     """Judge one key; if the model or the search crashes, the key is inconclusive."""
     try:
-        return _judge(key, part, model, budget)
+        return _judge(key, parts[key], model, budget, small_ops_max)
     except ForeignCall:
         raise
     except Exception as error:  # noqa: BLE001  a model or search that breaks proves nothing
@@ -230,11 +231,13 @@ def _judge_at_the_door(key: str, part: _Part, model: Model[State], budget: Budge
         return KeyVerdict(Inconclusive(Cause.CHECKER_CRASHED, what), "nothing")
 
 
-def _judge(key: str, part: _Part, model: Model[State], budget: Budget) -> KeyVerdict:
+def _judge(
+    key: str, part: _Part, model: Model[State], budget: Budget, small_ops_max: int
+) -> KeyVerdict:
     ops = part.history.ops
-    if len(ops) <= SMALL_OPS_MAX:
+    if len(ops) <= small_ops_max:
         ops = tuple(ops)  # The search reads them again and again.
-    found, engine = find(ops, model, budget, columns=part.columns)
+    found, engine = find(ops, model, budget, columns=part.columns, small_ops_max=small_ops_max)
     match found:
         case Linearizable():
             return KeyVerdict(None, engine)

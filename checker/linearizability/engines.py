@@ -25,6 +25,9 @@ SMALL_OPS_MAX: Final = 500
 """The search in Python goes first for at most this many operations, as it may end before numba is
 even imported.  On longer histories, the compiled search is a hundred times as fast."""
 
+TINY_OPS_MAX: Final = 20
+"""Once numba is imported, the search in Python is faster only up to this many operations."""
+
 SMALL_STATES_MAX: Final = 20_000
 """Every hard key is searched with this many configurations before any key gets more."""
 
@@ -41,15 +44,17 @@ def find(
     traced: bool = False,
     looks_ahead: bool = True,
     columns: Callable[[], Columns] | None = None,
+    small_ops_max: int = SMALL_OPS_MAX,
 ) -> tuple[Answer[Stuck], str]:
     """Search with the engine that is likely to finish first; return its answer and its name.
 
     The arguments are those of ``search``.  ``columns`` returns the columns of ``ops``, for
-    callers that have them already or need them again.
+    callers that have them already or need them again.  The search in Python goes first if there
+    are at most ``small_ops_max`` operations.
     """
     if looks_ahead:
         model = with_look_ahead(model, ops)
-    if len(ops) <= SMALL_OPS_MAX:
+    if len(ops) <= small_ops_max:
         small = replace(budget, states_max=min(budget.states_max, EASY_STATES_MAX))
         found = search(ops, model, small, traced=traced, looks_ahead=looks_ahead)
         if not isinstance(found, Undecided) or found.cause is not Cause.MEMORY_LIMIT:

@@ -34,7 +34,7 @@ class Text:
             case Append(element=str() as text):
                 return state + text
             case Read():
-                if outcome is None or _text(outcome) == state:
+                if outcome is None or text_of(outcome) == state:
                     return state
                 answer = describe_value(outcome.values[0])
                 was = describe_value(state)
@@ -57,6 +57,7 @@ class Text:
         return describe_value(state)
 
 
-def _text(outcome: Ok) -> object:
+def text_of(outcome: Ok) -> str | None:
+    """Return the text that a read answered, or None if the answer is not a text."""
     answer = outcome.values[0]
-    return "" if answer is None else answer
+    return "" if answer is None else answer if isinstance(answer, str) else None

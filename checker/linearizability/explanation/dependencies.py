@@ -11,7 +11,8 @@ that it cannot be judged without, and they vary with the model:
 3. Locks: an acquisition and the release that ends it stay together.  Where anybody may release,
    that holds if every owner releases only what it acquired: then other owners' pairs do not depend
    on this pair.
-4. Others: all operations that may change the state, so that only observers can be left out.
+4. Texts: the writes and appends whose values may make up the text that it read.
+5. Others: all operations that may change the state, so that only observers can be left out.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ from typing import Final
 
 from hearsay.checker.base import ElementModel, Model, State, ValueModel, has_values
 from hearsay.checker.models.locks import OwnedMutex
-from hearsay.histories.call import Acquire, Failed, Ok, Release
+from hearsay.checker.models.text import Text, text_of
+from hearsay.histories.call import Acquire, Append, Failed, Ok, Read, Release, Write
 from hearsay.histories.op import FOREVER, Nanos, Op, answer_of
 from hearsay.histories.values import identity
 
@@ -43,6 +45,8 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
         return [sources.of(op) for op in ops]
     if isinstance(model, ElementModel):
         return _by_element(ops, model)
+    if type(model) is Text:
+        return _by_piece(ops, model.initial)
     if all(isinstance(op.call, Acquire | Release) for op in ops):
         return _by_tenure(ops)
     return _all_mutators(ops, model)
@@ -66,6 +70,32 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
         if not isinstance(op.outcome, Failed):
             relies_on = dict.fromkeys(model.relies_on(op.call, answer_of(op)))
             needed[position] = [nodes[token] for token in relies_on if token in nodes]
+    return needed
+
+
+def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
+    """Use a node for each value that was written or appended; a read needs those of its text."""
+    nodes: dict[str, int] = {}
+    needed: list[list[int]] = [[] for _ in ops]
+    for position, op in enumerate(ops):
+        if isinstance(op.call, Write | Append):
+            piece = op.call.value if isinstance(op.call, Write) else op.call.element
+            node = nodes.setdefault(str(piece), len(needed))
+            if node == len(needed):
+                needed.append([])
+            needed[node].append(position)
+    sizes = sorted({len(piece) for piece in nodes})
+    for position, op in enumerate(ops):
+        if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
+            text = text_of(op.outcome) or ""
+            starts, seen = [0, len(initial)], {0, len(initial)}
+            for start in starts:  # The list grows during the loop.
+                for end in (start + size for size in sizes if start + size <= len(text)):
+                    if text[start:end] in nodes:
+                        needed[position].append(nodes[text[start:end]])
+                        if end not in seen:
+                            seen.add(end)
+                            starts.append(end)
     return needed
 
 

@@ -110,8 +110,9 @@ def explain(
     culprit = _first_stuck(evidence, model, budget) or stuck or _last_answer(evidence)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
     details = (*_remarks(reduced), *_prefix_lines(part, prefix, story.clock))
-    told = story.told(model, budget)
-    return _anomaly(key, told, evidence, culprit.op, details=details, order=_order_of(prefix))
+    stale = isinstance(model, Text) and tell_of_texts(part.ops, evidence, culprit.op, story.clock)
+    told, proof = stale or (story.told(model, budget), evidence)
+    return _anomaly(key, told, proof, culprit.op, details=details, order=_order_of(prefix))
 
 
 def _known(
@@ -242,7 +243,6 @@ class _Story:
 
     def told(self, model: Model[State], budget: Budget) -> Told:
         """Return the most specific explanation that fits the model and the evidence."""
-        told: str | None = None
         if isinstance(model, CasRegister):
             accused, acts = self.stuck.op, Acts(self.clock)
             if found := tell_of_values(self.ops, self.evidence, accused, model, self.clock):
@@ -254,12 +254,8 @@ class _Story:
         elif isinstance(model, ElementModel):
             if found := tell_of_elements(self.ops, self.evidence, model, self.clock):
                 return found
-        elif isinstance(model, Text):
-            told = tell_of_texts(self.ops, self.evidence, self.clock)
-        elif isinstance(model, OwnedMutex):
-            told = tell_of_holders(self.evidence, self.clock)
-        if told:
-            return Told(told)
+        elif isinstance(model, OwnedMutex) and (said := tell_of_holders(self.evidence, self.clock)):
+            return Told(said)
         return self._of_core(model) or self._impossible(self.fallback(model))
 
     def _impossible(self, sentence: str) -> Told:
@@ -279,7 +275,7 @@ class _Story:
         if not isinstance(answer, Clash):
             return None
         core = [self.evidence[row] for row in answer.core]
-        acts = "; ".join([Acts(self.clock).saw(op) for op in core])
+        acts = "; ".join(dict.fromkeys(Acts(self.clock).saw(op) for op in core))
         return tell_of_missing(core, self.clock) or self._impossible(f"{acts}: {answer.hint}")
 
     def fallback(self, model: Model[State]) -> str:

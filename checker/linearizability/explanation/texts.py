@@ -1,41 +1,58 @@
-"""Explain a read of a text that lacks what had been added to it."""
+"""Explain a read of a text that misses an earlier write or append."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.checker.linearizability.explanation.phrases import Acts
+from hearsay.checker.linearizability.explanation.phrases import Acts, Told
+from hearsay.checker.models.text import text_of
 from hearsay.histories.call import Append, Failed, Ok, Read, Write
 from hearsay.histories.notation import Clock, describe_value
 from hearsay.histories.op import Op
 
 
-def tell_of_texts(ops: Sequence[Op], evidence: Sequence[Op], clock: Clock) -> str | None:
-    """Explain in a sentence that a read lacks what had been added before it, or return None.
+def tell_of_texts(
+    ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: Clock
+) -> tuple[Told, list[Op]] | None:
+    """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
+
+    A text begins with the value of the last write, and contains all that was appended since.  So
+    it must show any change that came after all writes that it may begin with, and before the read.
 
     Args:
-        ops: All ops of the object, used to look up whether the text was ever replaced.
-        evidence: The ops that the explanation may name.
+        ops: All ops of the object, used to look up these writes.
+        evidence: The ops among which to look for the change that was missed.
+        read: The first op whose answer cannot be explained.
         clock: Formats moments.
     """
-    replaced = [
-        op for op in ops if isinstance(op.call, Write) and not isinstance(op.outcome, Failed)
+    if not isinstance(read.call, Read) or not isinstance(read.outcome, Ok):
+        return None
+    if (text := text_of(read.outcome)) is None:
+        return None
+    beginnings = [
+        op
+        for op in ops
+        if isinstance(op.call, Write)
+        and not isinstance(op.outcome, Failed)
+        and op.invoked <= read.completed
+        and text.startswith(str(op.call.value))
     ]
-    for read in sorted(evidence, key=lambda op: (-op.completed, -op.index)):
-        if not (isinstance(read.call, Read) and isinstance(read.outcome, Ok)):
-            continue
-        for added in evidence:
-            if (
-                isinstance(added.call, Append)
-                and isinstance(added.outcome, Ok)
-                and added.completed < read.invoked
-                and all(write.completed < added.invoked for write in replaced)
-                and str(added.call.element) not in str(read.outcome.values[0] or "")
-            ):
-                return (
-                    f"{Acts(clock).saw(read)}, without {describe_value(added.call.element)}, "
-                    f"although process {added.process} had finished appending that at "
-                    f"{clock(added.completed)}, before that read began, and nothing replaced "
-                    f"the text in between: a stale value"
-                )
+    for change in evidence:
+        match change.call, change.outcome:
+            case Append(element=str() as piece), Ok() if piece not in text:
+                did = "appended"
+            case Write(value=str() as piece), Ok() if not text.startswith(piece):
+                did = "written"
+            case _:
+                continue
+        is_newer = all(write.completed < change.invoked for write in beginnings)
+        if is_newer and change.completed < read.invoked:
+            missed = f"{describe_value(piece)}, which process {change.process} had {did}"
+            told = Told(
+                f"{Acts(clock).saw(read)} and missed {missed} by {clock(change.completed)}, before"
+                " that read began; no later write explains that text",
+                "Stale read",
+                f"process {read.process} missed {missed}",
+            )
+            return told, [*beginnings[-1:], change, read]
     return None

@@ -1,7 +1,7 @@
 """Judge each read of a register by itself, by conditions weaker than linearizability.
 
-All of them ask which writes a read may have seen, and take O(n log n).  A write is *overwritten*
-at a moment if another one began after it had ended and had itself ended by then.
+All of them ask which writes a read may have seen.  A write is *overwritten* at a moment if another
+one began after it had ended and had itself ended by then.
 """
 
 from __future__ import annotations

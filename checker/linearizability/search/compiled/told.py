@@ -19,7 +19,7 @@ from hearsay.checker.base import Model
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import ANY, ASK
 from hearsay.checker.models.sets import SetModel
-from hearsay.checker.models.text import Text
+from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.call import Add, Append, Contains, Ok, Read, Remove, Value, Write
 from hearsay.histories.columns import Int32s
 from hearsay.histories.op import Op, answer_of
@@ -101,8 +101,7 @@ def _read(op: Op) -> str | None:
     """Return the text that a read answered, or None if there is none."""
     if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
         return None
-    answer = op.outcome.values[0]
-    return "" if answer is None else answer if isinstance(answer, str) else None
+    return text_of(op.outcome)
 
 
 def _found(answer: Value) -> int:

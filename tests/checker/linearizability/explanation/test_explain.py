@@ -422,10 +422,32 @@ def test_a_text_without_what_was_added_before_is_stale() -> None:
     verdict = check(history, Text())
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].explanation == (
-        'key x: process 0 read "a" at event 6, without "b", although process 0 had finished '
-        "appending that at event 4, before that read began, and nothing replaced the text in "
-        "between: a stale value"
+        'key x: process 0 read "a" at event 6 and missed "b", which process 0 had appended by '
+        "event 4, before that read began; no later write explains that text"
     )
+
+
+@pytest.mark.parametrize(
+    ("calls", "read", "name", "shown"),
+    [
+        ("write a, append b, append c, append d", "abc", "Stale read", 3),
+        ("write a, append b, write c", "ab", "Stale read", 3),
+        ("write a, append b, append c", "acb", "Impossible answer", 4),
+        ("write a, append b", "abb", "Impossible answer", 3),
+        ("append b, write a", "a?", "Impossible answer", 2),
+    ],
+)
+def test_the_evidence_about_a_text_leaves_out_unrelated_changes(
+    calls: str, read: str, name: str, shown: int
+) -> None:
+    steps = [each.split() for each in ("append y, append z, " * 20 + calls).split(", ")]
+    lines = [f'0: {f} x "{text}": done [{2 * n}, {2 * n + 1}]' for n, (f, text) in enumerate(steps)]
+    history = parse_history("\n".join([*lines, f'1: read x -> "{read}" [200, 201]']))
+    verdict = check(history, Text())
+    assert isinstance(verdict, Invalid)
+    (anomaly,) = verdict.anomalies
+    assert anomaly.headline.startswith(name)
+    assert len(anomaly.evidence) == shown
 
 
 @pytest.mark.parametrize("count", [1, 1_000])
