@@ -236,7 +236,7 @@ def parse_history(text: str) -> History:
 
 _TIME: Final = r"(?:\d+(?:\.\d{1,9})?[ ]s|\d+(?:[ ]ns)?)"
 _LINE: Final = re.compile(
-    rf"""(?:process\s+)?(?P<process>\d+)\s*:\s*(?P<what>.*?)
+    rf"""(?:process\s+)?(?P<process>\d+)(?:\s+at\s+(?P<node>[^\s:]+))?\s*:\s*(?P<what>.*?)
          \s*\[\s*(?:events\s+)?(?P<invoked>{_TIME})\s*,\s*(?P<completed>{_TIME}|\?)\s*\]""",
     re.VERBOSE,
 )
@@ -259,6 +259,7 @@ def _parse_op(line: str, number: int) -> Op:
         process=ProcessId(int(parts["process"])),
         call=call,
         outcome=reader.outcome(call),
+        node=parts["node"] or "",
         invoked=_parse_time(parts["invoked"], number),
         completed=FOREVER if parts["completed"] == "?" else _parse_time(parts["completed"], number),
     )

@@ -70,7 +70,8 @@ def jepsen_edn(history: History) -> Iterator[str]:
     another value is a failed one in Jepsen, and so is a put for another version.  An indeterminate
     call that was never answered ends with an ``:info`` at the end, as it does when Jepsen's client
     times out.  If there are transfers, transactions are written as a bank's reads; if there
-    are other transactions, a single read or write is written as one, too.
+    are other transactions, a single read or write is written as one, too.  The sum that an
+    increment returned is left out, because Jepsen's entry has room only for the amount.
     """
     end = _end(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}
@@ -186,6 +187,8 @@ def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> 
             return _edn(call.key, call.element if answered is None else told)
         case Increment(by=by):
             return _edn(call.key, by)
+        case Acquire() if told is not None:
+            return f"[{in_edn(call.key)} {{:fence {in_edn(_data(told))}}}]"
         case Acquire() | Release():
             return _edn(call.key, call.permits)
         case _:

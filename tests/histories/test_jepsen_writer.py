@@ -21,11 +21,13 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.forms.counters import Locks
 from hearsay.histories.formats.forms.registers import Registers
 from hearsay.histories.formats.forms.transactions import ANY_STORE
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from hearsay.workloads.catalogue import WORKLOADS, workload
 
@@ -105,3 +107,11 @@ def test_a_violation_survives(tmp_path: Path) -> None:
     assert isinstance(judge(checker, history, Budget()), Invalid)
     again = read_back(history, tmp_path / "history.edn", Registers()).history
     assert isinstance(judge(checker, again, Budget()), Invalid)
+
+
+def test_fencing_tokens_survive(tmp_path: Path) -> None:
+    history = parse_history("0: acquire x 0 -> 7 [0, 1]\n0: release x 0: done [2, 3]")
+    again = read_back(history, tmp_path / "history.edn", Locks()).history
+    assert [(op.call, op.outcome) for op in again.ops] == [
+        (op.call, op.outcome) for op in history.ops
+    ]

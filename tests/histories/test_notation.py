@@ -138,3 +138,9 @@ def test_times_that_no_system_could_reach_only_count_events(
 ) -> None:
     op = parse_history(f"0: write k 1 [{invoked}, {completed}]").ops[0]
     assert (clock_for([changed(op, index=index)]) is event_number) == is_counted
+
+
+def test_the_node_that_answered_is_read_back() -> None:
+    history = parse_history("process 4 at n1: read k7 -> 3  [1.204 s, 1.209 s]")
+    assert history.ops[0].node == "n1"
+    assert parse_history(print_history(history)) == history
