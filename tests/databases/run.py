@@ -40,10 +40,16 @@ _GOSSIP: Final = (
     "--set bin='python3 tests/harness/systems/maelstrom/gossiping.py' --workload broadcast"
 )
 _ONCE: Final = _GOSSIP.replace(".py'", ".py --once'")
+_POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
+_MARIADB: Final = "--system mariadb --nodes 1 --faults none --time 10"
+_READ_COMMITTED_AS_SNAPSHOTS: Final = (
+    "--set isolation=read-committed --consistency-model snapshot-isolation"
+)
 
 TRIALS: Final = (
     Trial("--system etcd --faults partition,kill,pause --time 15"),
     Trial("--system etcd --workload append --faults partition,kill --time 15"),
+    Trial("--system etcd --workload set-full --faults partition,kill,pause --time 15"),
     Trial("--system etcd --workload watch --faults partition,kill,pause --time 15"),
     Trial(
         "--system etcd --workload watch --faults partition,kill --time 15 --option clients=roaming"
@@ -80,6 +86,11 @@ TRIALS: Final = (
         " --set isolation=repeatable-read --consistency-model serializable",
         "write-skew",
     ),
+    Trial(f"{_POSTGRES} --workload wr"),
+    Trial(f"{_POSTGRES} --workload bank"),
+    Trial(f"{_POSTGRES} --workload wr --set isolation=read-committed"),
+    Trial(f"{_POSTGRES} --workload wr {_READ_COMMITTED_AS_SNAPSHOTS}", "lost-update"),
+    Trial(f"{_POSTGRES} --workload bank --set isolation=read-committed", "wrong-total"),
     Trial("--system postgres --nodes 2 --workload append --faults partition,kill --time 15"),
     Trial(
         "--system postgres --nodes 2 --workload append --faults partition --time 10"
@@ -98,8 +109,11 @@ TRIALS: Final = (
         "--system postgres_failover --nodes 2 --workload append --faults partition,kill,pause"
         " --time 15 --set synchronous=yes"
     ),
-    Trial("--system mariadb --nodes 1 --workload mini --faults none --time 10", "lost-update"),
-    Trial("--system mariadb --nodes 1 --workload append --faults none --time 10", "G-single"),
+    Trial(f"{_MARIADB} --workload mini", "lost-update"),
+    Trial(f"{_MARIADB} --workload wr", "lost-update"),
+    Trial(f"{_MARIADB} --workload append", "G-single"),
+    Trial(f"{_MARIADB} --workload bank", "wrong-total"),
+    Trial(f"{_MARIADB} --workload wr {_READ_COMMITTED_AS_SNAPSHOTS}", "lost-update"),
     Trial(
         "--system mariadb --nodes 1 --workload append --faults kill,pause,skew --time 20"
         " --set isolation=serializable"
