@@ -61,12 +61,14 @@ _OBJECTS: Final = {
     "not sequentially consistent": "one order of all operations explains every answer and keeps "
     "the order of each process",
     "missing-balance": "every account that was read has a balance",
+    "duplicated-balance": "a snapshot has only one balance for each account",
     "wrong-total": "transfers only move money, so the sum of all accounts never changes",
     "negative-balance": "no account has a negative balance",
     "counter-out-of-bounds": "a counter includes all completed additions, and only attempted ones",
     "impossible-sum": "the sum of a counter is what some of the attempted additions make",
     "unexpected-element": "only elements that somebody added are found",
     "lost-element": "an element whose addition was acknowledged is found afterwards",
+    "stale-read": "a read finds every element whose addition was acknowledged before it began",
     "duplicated-element": "an element that was added once is found only once",
     "non-monotonic": "a value that only grows is never seen to shrink",
     "non-monotonic-keys": "if one read sees a newer value of a key than another read, it sees no "

@@ -222,7 +222,7 @@ class _Log:
                     text = f"{value} before anybody sent it"
                     yield self._anomaly("G1c-realtime", (message.polled, sender), text)
             elif message.refused is not None:
-                text = f"{value}, although process {message.refused.process} was refused to send it"
+                text = f"{value}, although process {message.refused.process} failed to send it"
                 yield self._anomaly("G1a", (message.refused, message.polled), text)
             else:
                 text = f"{value}, but nobody sent it"

@@ -158,7 +158,7 @@ class _Log:
                     text = f"{seen} before process {write.process} wrote it"
                     yield self._anomaly("future-event", (event.seen, write), text)
             elif event.refused is not None:
-                text = f"{seen}, although process {event.refused.process} was refused to write it"
+                text = f"{seen}, although process {event.refused.process} failed to write it"
                 yield self._anomaly("unwritten-event", (event.refused, event.seen), text)
             else:
                 yield self._anomaly(

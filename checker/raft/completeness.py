@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from hearsay.checker.raft.findings import Sighting
@@ -82,11 +81,6 @@ class Completeness:
                 if not holds(prefix, promise.prefix):
                     return Gap(promise, election)
         return None
-
-    def longest(self) -> Iterator[Record]:
-        """Yield the promises that no other promise of their term extends, by term."""
-        for term in self._promise_terms:
-            yield from self._promises[term]
 
     def _join(self, term: int, prefix: Prefix) -> None:
         place = bisect_left(self._promise_terms, term)

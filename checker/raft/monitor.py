@@ -79,14 +79,10 @@ class RaftMonitor:
         if watched is None:
             watched = self._nodes[node] = _Node(node, self._cluster, self._findings)
         self._events += 1
-        try:
-            if not watched.feed(event) and watched not in self._waiting:
-                self._waiting.append(watched)
-            while resumed := [waiting for waiting in self._waiting if waiting.resume()]:
-                self._waiting = [w for w in self._waiting if w.awaited is not None]
-                watched = resumed[-1]
-        except OutOfRange as problem:
-            raise MalformedTrace(f"{node} line {watched.line}: {problem}") from problem
+        if not watched.feed(event) and watched not in self._waiting:
+            self._waiting.append(watched)
+        while [waiting for waiting in self._waiting if waiting.resume()]:
+            self._waiting = [w for w in self._waiting if w.awaited is not None]
 
     @property
     def violated(self) -> bool:
@@ -197,7 +193,10 @@ class _Node:
         self.line += 1
         here = Sighting(self.name, self.line, event)
         if self._runs or isinstance(event, Booted) or self._goes_on(here):
-            self._judge(event, log, here)
+            try:
+                self._judge(event, log, here)
+            except OutOfRange as problem:
+                raise MalformedTrace(f"{self.name} line {self.line}: {problem}") from problem
         return True
 
     def _goes_on(self, here: Sighting) -> bool:

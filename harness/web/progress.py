@@ -136,20 +136,19 @@ class Follower:
                     self._elected = max(self._elected, (elected.term, path.parent.name))
 
     def _saw(self, event: Event) -> None:
+        if isinstance(event, Opened):
+            return
+        self._reach(event.time)
         match event:
-            case Opened():
-                return
             case Invoked():
-                self._reach(event.time)
+                pass
             case Completed(outcome=outcome):
-                self._reach(event.time)
                 answers, troubled = self._seconds[-1]
                 self._seconds[-1] = answers + isinstance(outcome, Ok), troubled
                 self._ok += isinstance(outcome, Ok)
                 self._failed += isinstance(outcome, Failed)
                 self._unknown += isinstance(outcome, Indeterminate)
             case FaultBegan(fault=fault, kind=kind, nodes=nodes):
-                self._reach(event.time)
                 self._seconds[-1] = self._seconds[-1][0], True
                 self._faults[fault] = f"{kind} {', '.join(nodes)}".strip()
                 self._say(event.time, f"{self._faults[fault]} begins")

@@ -179,7 +179,7 @@ def explore(
     crashes: Annotated[
         int,
         typer.Option(
-            help="Number of crashes that may lose what is not on disk; 0 leaves them out."
+            help="Let crashes lose data that is not on disk: 0 means never, 1 or more at any step."
         ),
     ] = 1,
     bug: Annotated[

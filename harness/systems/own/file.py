@@ -159,9 +159,10 @@ def _require_means(system: System, config: RunOptions, schedule: Schedule) -> No
     refused += [kind_of(fault) for fault in planned if not able.issuperset(fault.needs)]
     if refused:
         lacking = [m for kind, methods in _MEANS.items() if kind not in able for m in methods]
+        without = f" and has no {'(), '.join(lacking)}()" if lacking else ""
         raise BadInput(
-            f"--faults: {refused[0]}: {type(system).__name__} runs elsewhere and has no"
-            f" {'(), '.join(lacking)}(), so it suffers only {', '.join(suffered)}"
+            f"--faults: {refused[0]}: {type(system).__name__} runs elsewhere{without},"
+            f" so it suffers only {', '.join(suffered)}"
         )
 
 

@@ -64,7 +64,6 @@ class Life:
         self._crash_before: tuple[Moment, int] | None = None
         self.alive = True
         self.paused = False
-        self.incarnation = 0
 
         def make_node(durable: DurableState, now: Nanos) -> Node:
             return Node(config, durable, rng, now, rules)

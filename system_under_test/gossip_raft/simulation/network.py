@@ -196,7 +196,7 @@ class SimulatedNetwork:
             asked = (message.target, message.source, message.request)
             if asked in self._unanswered:
                 self._unanswered.discard(asked)
-                self._back(route, message).did["unanswered"] += 1
+                self._back(message).did["unanswered"] += 1
                 return
         copies = 1 if type(message.body) in FROM_CLIENTS else 1 + (draw() < weather.duplication)
         if route.impairment is not None:
@@ -279,9 +279,8 @@ class SimulatedNetwork:
     def _fail(self, message: Message) -> None:
         self._bounce(message, certainly=False)
 
-    def _back(self, route: Route, reply: Message) -> Route:
+    def _back(self, reply: Message) -> Route:
         """Return the link that carried the request that ``reply`` answers."""
-        del route
         asker = reply.target if reply.target in self._routes else CLIENTS
         return self._routes[asker][reply.source]
 

@@ -100,7 +100,7 @@ WRONG = {
         0: txn { send x 1 }: failed (no leader)   [0, 1]
         1: txn { poll x 0 } -> [4, 1]             [2, 3]""",
         "unwritten-event",
-        "process 1 saw event 1 of x, although process 0 was refused to write it",
+        "process 1 saw event 1 of x, although process 0 failed to write it",
     ),
 }
 """For each guarantee a history that breaks it, the anomaly, and what is said about it."""
