@@ -8,7 +8,7 @@ from typing import Literal
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
-from hearsay.checker.verdict import Anomaly, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
@@ -91,7 +91,8 @@ class SetFullChecker:
     """Check that every read has the elements that were known to be in the set when it began.
 
     An element that is missing from such a read is lost if the last reads lack it, too.  It is stale
-    if a later read has it again, or if nobody looked for it at the end of a Hearsay run.
+    if a later read has it again, or if nobody looked for it at the end of a Hearsay run.  If such a
+    run ends while some nodes show the element and others do not, the verdict is inconclusive.
 
     Attributes:
         linearizable: Whether stale elements are violations.  If they are not, or if there is a
@@ -105,12 +106,14 @@ class SetFullChecker:
         found: list[Anomaly] = []
         tally = Tally("elements read")
         stale: list[Anomaly] = []
+        disputed: list[str] = []
         for key, part in history.by_key().items():
             elements = _added(part, tally)
             reads = sorted(
                 (op for op in part.ops if _members(op) is not None), key=lambda op: op.completed
             )
             found += _look(key, reads, elements)
+            final = {op.node: op for op in reads if 0 < history.last_reads_from <= op.invoked}
             for element in elements.values():
                 if element.is_removed:
                     continue
@@ -125,7 +128,15 @@ class SetFullChecker:
                     found.append(_lost(key, element))
                 elif state == "stale":
                     stale.append(_stale(key, element))
+                    lacking = [op for op in element.missed if final.get(op.node) is op]
+                    disputed += [_dispute(key, element, op) for op in lacking[:1]]
         wrong = found or (stale if self.linearizable else [])
+        if disputed and not wrong:
+            return Inconclusive(
+                Cause.INCOMPLETE_EVIDENCE,
+                f"the final reads disagree on {counted(len(disputed), 'element')}: {disputed[0]};"
+                " if nodes need more time to agree, let System.unsettled say so",
+            )
         return concluded(wrong, tally.observed(history), counted(len(stale), "stale element"))
 
 
@@ -231,6 +242,12 @@ def _stale(key: str, element: _Element) -> Anomaly:
         f"{describe_value(element.value)}, which had been added"
     )
     return _missing("stale-read", key, element, latest, end, headline=headline)
+
+
+def _dispute(key: str, element: _Element, read: Op) -> str:
+    where = f" at {read.node}" if read.node else ""
+    lacks = f"{describe_value(element.value)} in {describe_key(key)}"
+    return f"process {read.process}{where} still did not find {lacks} (op {read.index})"
 
 
 def _missing(

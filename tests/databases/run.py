@@ -124,7 +124,7 @@ TRIALS: Final = (
     Trial("--system redis --nodes 1 --workload set-full --faults power,tear,flip-bit --time 20"),
     Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),
     Trial(f"--system maelstrom {_GOSSIP} --faults partition,weather,pause --time 15"),
-    Trial(f"--system maelstrom {_ONCE} --faults partition,weather --time 15", "lost-element"),
+    Trial(f"--system maelstrom {_ONCE} --faults partition,weather --time 15", "never settles"),
 )
 
 

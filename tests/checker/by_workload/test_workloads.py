@@ -281,6 +281,20 @@ def test_an_element_is_not_lost_if_one_of_several_concurrent_last_reads_has_it()
     assert "1 stale element" in verdict.note
 
 
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        ("1 at n1: read s -> [1, 2] [11, 12]", Inconclusive),
+        ("1 at n1: read s -> [1, 2] [15, 16]", Inconclusive),
+        ("1 at n0: read s -> [1, 2] [15, 16]", Valid),
+    ],
+)
+def test_a_run_is_not_valid_while_its_final_reads_disagree(later: str, expected: type) -> None:
+    history = parse_history(f"{GOOD['set-full']}\n0 at n0: read s -> [2] [11, 14]\n{later}")
+    verdict = SetFullChecker().check(replace(history, last_reads_from=Nanos(11)), Budget())
+    assert isinstance(verdict, expected)
+
+
 def test_beside_a_lost_element_stale_ones_are_only_counted() -> None:
     text = GOOD["set-full"] + "\n0: read s -> [] [11, 12]\n0: read s -> [2] [13, 14]"
     verdict = judged("set-full", text)
