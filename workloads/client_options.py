@@ -9,6 +9,9 @@ from typing import Final
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
 from hearsay.workloads.options import option
 
+TXN_BURST: Final = 5
+"""How many transactions begin together, so that they conflict even in a fast database."""
+
 
 class Contact(Enum):
     """The node that a client asks first."""
@@ -30,6 +33,12 @@ class ClientOptions:
     clients: Contact = option(
         Contact.PINNED,
         "node that a client asks first: always the same one, each time the next, or the leader",
+    )
+    burst: int = option(
+        0,
+        f"calls that begin together, on average; 0: {TXN_BURST} for append, wr and mini with"
+        " --system, else 1",
+        most=1000,
     )
     reconnect_ops: int = option(
         0, "answers after which a client is replaced by a new one; 0: only when necessary"

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.harness.driver.driver import PATIENCE, Driver, DriverOptions, FaultTime
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import checkers_of
@@ -29,6 +30,7 @@ from hearsay.system_under_test import names
 from hearsay.system_under_test.gossip_raft.core.client_session import SessionTimeouts
 from hearsay.system_under_test.names import MS
 from hearsay.workloads.base import Workload
+from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import Generator, Stagger
 from hearsay.workloads.generators.base import Sequence as Calls
 from hearsay.workloads.generators.draws import draws_from
@@ -156,10 +158,15 @@ def driver_of(
 
 
 def _drawn(config: RunOptions, workload: Workload) -> Generator:
+    # Our own cluster executes transactions one after another, so they cannot conflict there.
+    can_conflict = config.system is not None and any(
+        isinstance(checker, TransactionChecker) for checker in workload.checkers()
+    )
     return Stagger(
         Nanos(max(1, int(1e9 / config.rate_hz))),
         draws_from(config.stream("pace")),
         workload.generator(config.stream("workload")),
+        burst=clients_of(config).burst or (TXN_BURST if can_conflict else 1),
     )
 
 

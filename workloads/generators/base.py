@@ -173,12 +173,16 @@ class Stagger:
     calling ``next`` late does not lower the rate.  Calls that had to wait for a free process are
     made up later, but only up to ``BACKLOG_INTERVALS_MAX`` intervals: more would be a burst that
     nobody asked for.
+
+    If ``burst`` is above 1, that many calls on average begin together, and the gaps between such
+    groups are that many times as long.  Then calls overlap however fast the system answers.
     """
 
     interval: Nanos
     draws: Draws
     inner: Generator
     due: Nanos | None = None
+    burst: int = 1
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         due = context.now if self.due is None else self.due
@@ -186,14 +190,17 @@ class Stagger:
             return Pending(due), self
         step, inner = self.inner.next(context)
         if not isinstance(step, Invoke):
-            return step, Stagger(self.interval, self.draws, inner, due)
+            return step, Stagger(self.interval, self.draws, inner, due, self.burst)
         number, draws = draw(self.draws)
-        gap = number % (2 * self.interval)
+        number, is_within_burst = divmod(number, self.burst)
+        gap = 0 if is_within_burst else number % (2 * self.interval * self.burst)
         backlog_start = context.now - BACKLOG_INTERVALS_MAX * self.interval
-        return step, Stagger(self.interval, draws, inner, Nanos(max(due, backlog_start) + gap))
+        due = Nanos(max(due, backlog_start) + gap)
+        return step, Stagger(self.interval, draws, inner, due, self.burst)
 
     def update(self, completion: Completion) -> Generator:
-        return Stagger(self.interval, self.draws, self.inner.update(completion), self.due)
+        inner = self.inner.update(completion)
+        return Stagger(self.interval, self.draws, inner, self.due, self.burst)
 
 
 @dataclass(frozen=True, slots=True)

@@ -112,6 +112,7 @@ class Postgres(System):
         server += ["-c", "wal_keep_size=1GB", "-c", "wal_retrieve_retry_interval=100ms"]
         # After a crash, sync the file system at once, and not a thousand files one by one.
         server += ["-c", "recovery_init_sync_method=syncfs"]
+        server += ["-c", "deadlock_timeout=50ms"]  # Abort a deadlock before its clients time out.
         if node.name == next(iter(node.members)):
             node.run(find_program("initdb", package="postgresql"), "-D", data, "-A", "trust", "-N")
             return server

@@ -224,6 +224,15 @@ def test_stagger_makes_up_for_late_questions_but_not_for_a_long_stall() -> None:
         assert made == 1 if now == 0 else 1 < made <= 3 * BACKLOG_INTERVALS_MAX
 
 
+@pytest.mark.parametrize(("burst", "overlapping"), [(1, 0.0), (5, 0.8)])
+def test_bursts_make_quick_calls_overlap_at_the_same_rate(burst: int, overlapping: float) -> None:
+    staggered = Stagger(Nanos(10 * MS), Draws(1), READS, burst=burst)
+    done = run(TimeLimit(Nanos(15 * SECOND), staggered), takes(1_000), 30)
+    assert len(done) == pytest.approx(1_500, rel=0.15)
+    overlaps = sum(b.invoked < a.invoked + 1_000 for a, b in pairwise(done))
+    assert overlaps / len(done) == pytest.approx(overlapping, abs=0.05)
+
+
 def test_a_mixture_is_even_and_outlives_its_parts() -> None:
     mixed = Mix((Limit(20, READS), Repeat(once(Read("y")))), Draws(4))
     done = run(Limit(400, mixed), takes(MS), 1)
