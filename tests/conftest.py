@@ -63,6 +63,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def golden(request: pytest.FixtureRequest) -> GoldenFiles:
     """Return the stored files that this test compares with; ``--rewrite`` rewrites them."""
     test, _, _ = request.node.nodeid.partition("::")
+    if request.node.get_closest_marker("deep"):
+        test += " -m deep"
     return GoldenFiles(rewrites=request.config.getoption("--rewrite"), test=test)
 
 

@@ -20,10 +20,11 @@ class Memberships:
         """Record that, according to one node, ``entry`` names ``voters``."""
         known, first = self._named.setdefault(entry, (voters, here))
         if known != voters:
+            how = "lists them in another order:" if set(known) == set(voters) else "counts"
             self._findings.report(
                 Invariant.MEMBERSHIP,
-                f"from entry {entry.index} of term {entry.term} on {first.node} counts the voters"
-                f" {', '.join(known)}, but {here.node} counts {', '.join(voters)}",
+                f"from entry {entry.index} of term {entry.term} on, {first.node} counts the voters"
+                f" {', '.join(known)}, but {here.node} {how} {', '.join(voters)}",
                 first,
                 here,
             )

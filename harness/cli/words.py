@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, assert_never
@@ -38,7 +39,7 @@ _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
 
 _SCREEN_EVIDENCE_MAX: Final = 6
-_SCREEN_PROOF_MAX: Final = 8
+_SCREEN_ROWS_MAX: Final = 17
 _SCREEN_WIDTH_MAX: Final = 120
 """Limits for what must fit on one screen."""
 
@@ -72,27 +73,31 @@ def failure_lines(verdicts: Mapping[str, Verdict], history: History, others: str
         yield from explanation_lines(verdicts, history)
         return
     first, *rest = whole.anomalies
-    if first.headline:
-        yield _in_lines(f"  {first.explanation}", 2)
+    above = [_in_lines(f"  {first.explanation}", 2)] if first.headline else []
     if rule := rule_broken_by(first.kind):
         when = "" if first.at is None else f" at {first.at / SECOND:.3f} s"
         where = f" on {', '.join(first.nodes)}" if first.nodes else ""
-        yield f"  Rule broken{when}{where}: {rule}"
+        above.append(f"  Rule broken{when}{where}: {rule}")
     if first.evidence and not _names_operations(first.details):
-        yield "  These operations alone prove it:"
-        lines = list(_evidence_lines(first.evidence, history, _SCREEN_EVIDENCE_MAX))
+        above.append("  These operations alone prove it:")
+        proof = list(_evidence_lines(first.evidence, history, _SCREEN_EVIDENCE_MAX))
+        is_cut = False
     else:
-        if first.details:
-            yield "  This proves it:"
-        lines = [f"    {line}" for line in first.details[: _SCREEN_EVIDENCE_MAX + 1]]
-    room = max(1, _SCREEN_PROOF_MAX // max(1, len(lines)))  # Few lines may be long ones.
-    yield from (_shortened(line, room * _SCREEN_WIDTH_MAX) for line in lines)
-    if first.diagnosis:
-        yield _in_lines(f"  Diagnosis: {first.diagnosis}.", 3)
+        above += ["  This proves it:"] if first.details else []
+        proof = [f"    {line}" for line in _both_ends(first.details)]
+        is_cut = len(proof) < len(first.details)
+    below = [_in_lines(f"  Diagnosis: {first.diagnosis}.", 3)] if first.diagnosis else []
+    # Each line of the proof may take two rows, if the screen has room for that and a last line.
+    lines = [*above, *map(_shortened, proof), *below]
+    if sum(math.ceil(len(line) / _SCREEN_WIDTH_MAX) for line in lines) >= _SCREEN_ROWS_MAX:
+        lines = [*above, *(_shortened(line, _SCREEN_WIDTH_MAX) for line in proof), *below]
+    yield from lines
     if rest:
         known = 1 + len(rest)
         of_all = f"The first {known} of {known + whole.more:,}" if whole.more else f"All {known}"
         yield f"{of_all} violations: {others}"
+    elif is_cut:
+        yield f"The whole proof: {others}"
 
 
 def explanation_lines(
@@ -159,6 +164,15 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield _shortened(f"    {line}")
     if len(anomaly.details) > details_max:
         yield f"    ... and {len(anomaly.details) - details_max} more lines"
+
+
+def _both_ends(details: Sequence[str]) -> Sequence[str]:
+    """Leave out the middle of long details: proofs and tracebacks end with their conclusion."""
+    left_out = len(details) - _SCREEN_EVIDENCE_MAX
+    if left_out <= 1:
+        return details
+    half = _SCREEN_EVIDENCE_MAX // 2
+    return (*details[:half], f"... {left_out} more lines, then", *details[-half:])
 
 
 def _names_operations(details: Sequence[str]) -> bool:

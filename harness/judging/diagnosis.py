@@ -1,12 +1,13 @@
 """Say what is known about the cause of a violation: what a node missed, and which fault held.
 
-Pure.  A diagnosis is only made where the traces of the nodes prove it, and it speaks of the very
+Pure.  A diagnosis is only made where the traces of the nodes prove it, and it is about the same
 answer or event that the headline accuses.  Nodes of users' own systems write no traces: then it
 says which fault came between two answers that contradict each other.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations
@@ -17,7 +18,7 @@ from hearsay.checker.linearizability.explanation.phrases import Acts
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.harness.judging.surroundings import Surroundings
 from hearsay.harness.run.client_log import Attempt
-from hearsay.histories.call import Add, Append, Failed, Ok, Read, Txn
+from hearsay.histories.call import Add, Append, Failed, Ok, Read, Txn, Write
 from hearsay.histories.cluster.trace import (
     Answered,
     Applied,
@@ -85,10 +86,15 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
 
 
 def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say why the ``earlier`` answer may have been forgotten before ``op``; "" if nothing did."""
+    """Say why the ``earlier`` answer may have been forgotten before ``op``; "" if it cannot."""
     is_between = earlier.completed <= fault.began <= op.completed
     has_ended = fault.kind in _STOPS and earlier.node in fault.nodes
     return "before its process was ended" if is_between and has_ended else ""
+
+
+def _has_written(op: Op) -> bool:
+    steps = op.call.micro if isinstance(op.call, Txn) else (op.call,)
+    return isinstance(op.outcome, Ok) and any(isinstance(s, Add | Append | Write) for s in steps)
 
 
 def _named(op: Op, acts: Acts) -> str:
@@ -199,7 +205,12 @@ class Diagnosis:
             states = [(each, self._state_of(each)) for each in answers]
             led = [each for each, state in states if state is None or state.may_lead]
             blamed = led or answers
-            told = " and ".join(f'{each.node} had answered "{each.answer}"' for each in blamed)
+            told = " and ".join(
+                f"{each.node} had reported a failure"
+                if each.answer == "answered"
+                else f'{each.node} had answered "{each.answer}"'
+                for each in blamed
+            )
             return Found(
                 f"{_named(op, acts)} took effect, although {told}",
                 tuple(dict.fromkeys(each.node for each in blamed)),
@@ -222,7 +233,7 @@ class Diagnosis:
             # An answer that has an entry of its own went through the log.
             if own is None and before is not None and state.applied < before.index:
                 missed = f"{acts.attempt(before.op)} (entry {before.index})"
-                said += f"{',' if state.role else ''} which had not applied {missed} when asked"
+                said += f", which had not applied {missed} when asked"
         around = self._around.faults_of(
             node, culprit.completed if asked is None else asked.departed
         )
@@ -230,8 +241,8 @@ class Diagnosis:
         return Found("; ".join(filter(None, told)), (node,))
 
     def _answerer(self, op: Op) -> str:
-        """Return the node that answered ``op``; "" if nothing tells."""
-        if own := self._entries.get(op.index):  # Who was asked may have passed the request on.
+        """Return the node that answered ``op``; "" if that is unknown."""
+        if own := self._entries.get(op.index):  # The node asked may have forwarded the request.
             return own.node
         asked = self._answer_to(op)
         return "" if asked is None else asked.node
@@ -277,10 +288,32 @@ class Diagnosis:
                         held = f"{acts.clock(fault.began)} to {acts.clock(fault.ended)}"
                         return Found(
                             f"{earlier.node} answered {_named(earlier, acts)} {why} ({fault.kind},"
-                            f" {held}), and {op.node} answered {_named(op, acts)}",
+                            f" {held}), and {op.node} answered {_named(op, acts)}"
+                            f"{self._split_brain(fault, earlier.node)}",
                             tuple(dict.fromkeys((earlier.node, op.node))),
                         )
         return None
+
+    def _split_brain(self, fault: FaultWindow, node: str) -> str:
+        """Say that ``node`` and a node that it could not reach both accepted writes; else ""."""
+        cuts = {(link.source, link.target) for link in cuts_in(fault.detail)}
+        writes = Counter(
+            op.node
+            for op in self._history.ops
+            if fault.began <= op.invoked and op.completed <= fault.ended and _has_written(op)
+        )
+        if not writes[node]:
+            return ""
+        nodes = {name for cut in cuts for name in cut} | {op.node for op in self._history.ops}
+        for other, count in writes.most_common():
+            # A third node that reaches both could have passed the writes on.
+            bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
+            if {(node, other), (other, node)} <= cuts and not bridges:
+                return (
+                    f"; both sides of the partition accepted writes (split brain): {writes[node]:,}"
+                    f" at {node} and {count:,} at {other}"
+                )
+        return ""
 
     def _lost(self, entry: _Entry, acts: Acts) -> Found:
         """Explain that another entry took the place of an acknowledged one."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
+from itertools import product
 from typing import Final
 
 from hearsay.checker.base import ElementModel
@@ -42,20 +43,24 @@ def tell_of_elements(
             for token in model.relies_on(op.call, op.outcome):
                 if told := tale.of(op, token):
                     return told
-    return None
+    reads = [op for op in evidence if isinstance(op.call, Read)]
+    appends = [op for op in evidence if isinstance(op.call, Append) and isinstance(op.outcome, Ok)]
+    missed = (tell_of_missing(pair, clock) for pair in product(reads, appends))
+    return next(filter(None, missed), None)
 
 
 def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
-    """Explain that a read of a whole set lacks an element that had been added, or return None.
+    """Explain that a read of a set or list lacks an element that had been added, or return None.
 
     ``core`` has two operations that contradict each other, the later one first.
     """
     match core:
         case (
             Op(call=Read(), outcome=Ok(values=(tuple() as seen,))) as read,
-            Op(call=Add(element=element)) as add,
+            Op(call=Add(element=element) | Append(element=element)) as add,
         ) if add.completed < read.invoked and all(not same(element, each) for each in seen):
-            lacking = f"process {read.process} read a set without {describe_value(element)}"
+            whole = "set" if isinstance(add.call, Add) else "list"
+            lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
             return Told(
                 f"{lacking} at {clock(read.completed)}, although process {add.process} had finished"
                 f" adding that at {clock(add.completed)}, before that read began",

@@ -218,7 +218,7 @@ class _Tale:
             f"{ours} was there from {begun} to {until}; so {theirs} can only have been there "
             f"before or after that, but {after} and {before}, and each value was written only once",
             "Two values at once",
-            f"clients saw both {ours} and {theirs} as its value at the same time",
+            f"it held {theirs} at a time when it must have held {ours}",
         )
 
     def _values_of(self, zone: Zone, model: ValueModel) -> str:

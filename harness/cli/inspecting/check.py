@@ -212,6 +212,11 @@ def _verdicts(
     if question.is_run:
         checks = checks_of_journal(reading.events, reading.history, {})
         verdicts |= {name: check() for name, check in checks.items()}
+        if isinstance(combine(verdicts.values()), Invalid):
+            from hearsay.harness.judging.diagnosis import Diagnosis
+
+            diagnosis = Diagnosis(history, {}, {}, {})
+            verdicts = {name: diagnosis.added_to(each) for name, each in verdicts.items()}
     return {name: leaving_out(verdict, reading.left_out) for name, verdict in verdicts.items()}
 
 

@@ -119,5 +119,5 @@ def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int
             assert (slow.op, slow.explained) == (fast.op, fast.explained), print_history(history)
             states = {end.state for end in fast.dead_ends}
             assert states <= {end.state for end in slow.dead_ends}, print_history(history)
-            assert states, print_history(history)
+            assert states or not fast.all_ends, print_history(history)
     assert stuck

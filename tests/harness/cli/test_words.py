@@ -55,6 +55,14 @@ def test_the_largest_violation_fits_on_a_screen() -> None:
         assert sum(-(-len(line) // 120) for line in lines) <= 17
 
 
+def test_a_screen_keeps_the_end_of_a_traceback() -> None:
+    logged = ("Traceback (most recent call last):", *["  File ..."] * 8, "KeyError: 'k3'")
+    verdicts = {"liveness": Invalid((anomaly("unexpected death", details=logged),))}
+    lines = list(failure_lines(verdicts, HISTORY, "hearsay explain it"))
+    assert "    ... 4 more lines, then" in lines
+    assert lines[-2:] == ["    KeyError: 'k3'", "The whole proof: hearsay explain it"]
+
+
 def test_faults_without_effect_are_named_and_the_others_counted() -> None:
     planned = Opened(faults=("kill n0", "cut n1", "pause n2"))
     assert list(fault_lines([planned], 1)) == [

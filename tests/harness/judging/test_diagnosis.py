@@ -7,20 +7,24 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.harness.campaign.task import Task
+from hearsay.harness.cli.running.zoo import SHRUNK
 from hearsay.harness.judged_run import judged_simulated
 from hearsay.harness.judging.diagnosis import Diagnosis, Found
 from hearsay.harness.run.client_log import Attempt
 from hearsay.harness.run.store import RunStore
+from hearsay.harness.shrinking.regression import read_regression
 from hearsay.harness.simulated.run import simulate
 from hearsay.histories.cluster.trace import Answered, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos, changed
+from tests.golden_files import GoldenFiles
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
 STALE = Anomaly(kind="nonlinearizable", source="s", evidence=(0, 1, 2), explanation="e")
@@ -177,6 +181,50 @@ def test_without_traces_the_fault_between_the_answers_is_named(
     )
     vain = replace(fault, effect=False)
     assert not Diagnosis(History.of(ops, [vain]), {}, {}, {}).of(STALE).said
+
+
+@pytest.mark.parametrize(
+    ("cuts", "beyond", "is_split"),
+    [
+        ("n0 <-x-> n1, n0 <-x-> n2", "write y 1 [32, 35]", True),
+        ("n0 <-x-> n1, n0 <-x-> n2", "write y 1: failed [32, 35]", False),
+        ("n0 <-x-> n1, n0 <-x-> n2", "write y 1 [32, 39]", False),
+        ("n0 <-x-> n1, n0 <-x-> n2", "read y -> nil [32, 35]", False),
+        ("n0 <-x-> n1", "write y 1 [32, 35]", False),
+    ],
+)
+def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
+    cuts: str, beyond: str, is_split: bool
+) -> None:
+    history = parse_history(
+        f"0 at n0: write x 1 [0, 10]\n0 at n0: write x 2 [20, 30]\n1 at n1: {beyond}\n"
+        "1 at n1: read x -> 1 [40, 50]\n2 at n2: read x -> 1 [60, 70]"
+    )
+    fault = FaultWindow(
+        kind="isolate", nodes=("n0",), detail=cuts, began=Nanos(15), ended=Nanos(38), evidence=""
+    )
+    found = Diagnosis(replace(history, faults=(fault,)), {}, {}, {})
+    said = found.of(replace(STALE, evidence=(0, 1, 3))).said
+    assert "cut off from n1" in said
+    assert said.endswith("(split brain): 1 at n0 and 1 at n1") == is_split
+
+
+@pytest.mark.deep
+def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
+    tmp_path: Path, golden: GoldenFiles
+) -> None:
+    lines = []
+    for path in sorted(SHRUNK.glob("*.json")):
+        simulated = simulate(read_regression(path).plan)
+        verdict = judged_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).verdict
+        assert isinstance(verdict, Invalid), path.stem
+        first = verdict.anomalies[0]
+        assert first.nodes, path.stem
+        assert first.at is not None, path.stem
+        assert rule_broken_by(first.kind), path.stem
+        lines += [f"{path.stem}, on {', '.join(first.nodes)}\n", f"  {headline_of(first)}\n"]
+        lines += [f"  Diagnosis: {first.diagnosis}\n"] if first.diagnosis else []
+    golden.check(Path(__file__).with_name("diagnoses.txt"), "".join(lines))
 
 
 @pytest.mark.parametrize(

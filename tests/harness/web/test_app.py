@@ -16,10 +16,11 @@ from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.store import RunDirectory
 from hearsay.harness.web.app import pages
+from hearsay.harness.web.progress import Follower
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.journal import JournalWriter
-from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.op import SECOND, Nanos, ProcessId
 from tests.checker.verdicts import valid
 from tests.harness.run.test_index import judge, stored
 
@@ -294,6 +295,14 @@ def test_a_run_under_way_tells_of_itself_until_it_is_judged(client: Client, stor
     assert '"faults":["kill n1"],"seconds":[[2,true]]' in events
     assert events.endswith("event: over\ndata: {}\n\n")
     assert "data-events" not in client.get(f"/runs/{name}").text
+
+
+def test_any_event_may_be_the_first_of_a_second(store: Path) -> None:
+    run = stored(store, RunOptions(seed=7), None)
+    with journal_of(run) as journal:
+        journal.write(FaultEnded(time=Nanos(SECOND + 1), fault=0, evidence=""))
+        journal.write(Note(time=Nanos(2 * SECOND + 1), text="healing"))
+    assert Follower(run).look().seconds == ((2, True), (0, True), (0, False))
 
 
 def test_a_broken_run_is_shown_as_far_as_it_goes(client: Client, store: Path) -> None:
