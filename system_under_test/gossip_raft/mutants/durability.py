@@ -401,7 +401,7 @@ MUTANTS = (
     Mutant(
         name="vote-in-two-steps",
         ids=("N01",),
-        summary="A vote is written in two steps, and a crash between them makes another of it.",
+        summary="A node writes a vote in two steps, so a crash between them changes the vote.",
         breaks=("leader completeness", "durability"),
         needs=(
             Need.CRASH,

@@ -411,7 +411,7 @@ MUTANTS = (
     Mutant(
         name="nothing-to-compare",
         ids=("N10",),
-        summary="A source that finds no entry to compare with the puller's compares nothing.",
+        summary="A source skips the log comparison if it lacks the puller's last index.",
         breaks=("state-machine safety",),
         needs=(Need.ELECTION, Need.PARTITION),
         revealed_by=(

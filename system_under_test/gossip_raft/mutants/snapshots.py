@@ -257,7 +257,7 @@ MUTANTS = (
     Mutant(
         name="keeps-conflicting-log",
         ids=("N05",),
-        summary="A log stays that does not continue the snapshot that is installed.",
+        summary="A node installs a snapshot, but keeps a log that conflicts with it.",
         breaks=("liveness",),
         needs=(
             Need.COMPACTION,
@@ -269,7 +269,7 @@ MUTANTS = (
     Mutant(
         name="keeps-uncommitted-membership",
         ids=("N08",),
-        summary="A membership stays that was never committed, though a snapshot replaces it.",
+        summary="A node keeps an uncommitted membership that a snapshot has replaced.",
         breaks=("election safety", "leader completeness"),
         needs=(
             Need.MEMBERSHIP,

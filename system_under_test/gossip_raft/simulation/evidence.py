@@ -59,7 +59,8 @@ def summary(before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[st
         did += since
         met.update(since.keys())
     said = [
-        f"{words} {did[name]:,} {unit}s on {met[name]} links"
+        f"{words} {did[name]:,} {unit}{'s' * (did[name] > 1)}"
+        f" on {met[name]} link{'s' * (met[name] > 1)}"
         for name, words, unit in _SAID
         if did[name]
     ]

@@ -120,7 +120,7 @@ def test_a_cut_loses_what_is_sent_and_what_is_under_way_in_one_direction(world: 
     world.network.impose([AB], CUT)
     lost, back = world.send("a", "b", HEARTBEAT), world.send("b", "a", HEARTBEAT)
     assert world.run() == [back]
-    assert world.network.lift([AB], CUT).words == "dropped 2 messages on 1 links"
+    assert world.network.lift([AB], CUT).words == "dropped 2 messages on 1 link"
     assert world.passes()
     assert under_way != lost
 
@@ -171,7 +171,7 @@ def test_whoever_was_connected_to_a_half_open_link_is_not_heard_and_others_are(
     assert world.run_one("p2", "b", READ) == 1
     assert not world.passes()
     assert world.run_one("a", "b", HEARTBEAT_REPLY) == 1
-    assert "dropped 1 messages on 1 links" in world.network.lift([AB], HalfOpen()).words
+    assert "dropped 1 message on 1 link" in world.network.lift([AB], HalfOpen()).words
     assert world.passes()
 
 
@@ -224,7 +224,7 @@ def test_a_dropped_request_is_of_the_methods_named(world: World) -> None:
     assert not world.passes()
     assert world.run_one("a", "b", PULL) == 1
     assert world.run_one("b", "a", HEARTBEAT) == 1
-    assert "dropped 1 requests on 1 links" in world.network.lift([AB], dropped).words
+    assert "dropped 1 request on 1 link" in world.network.lift([AB], dropped).words
     assert world.passes()
 
 
@@ -240,7 +240,7 @@ def test_a_request_arrives_whose_reply_is_dropped(world: World, client: bool) ->
     assert world.run() == []
     other = world.send("b", source, HEARTBEAT_REPLY, 99)
     assert world.run() == [other]
-    assert "dropped the reply to 1 requests on 1 links" in world.network.lift([link], silent).words
+    assert "dropped the reply to 1 request on 1 link" in world.network.lift([link], silent).words
     number = world.send(source, "b", body)
     world.run()
     world.send("b", source, HEARTBEAT_REPLY, number)
