@@ -6,6 +6,9 @@ use_directory_urls: false
 theme:
   name: material
   font: false
+  features:
+    - content.code.copy
+    - navigation.footer
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
@@ -15,6 +18,7 @@ markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences
 hooks:
+  - docs/hooks/databases.py
   - docs/hooks/outside.py
   - docs/hooks/example.py
 exclude_docs: |
@@ -24,15 +28,24 @@ validation:
     anchors: warn
     unrecognized_links: warn
 nav:
-  - Hearsay: index.md
+  - Start here: index.md
   - Tutorial: tutorial.md
   - Testing your own system: your-own-system.md
-  - Databases: databases.md
+  - Databases:
+      - Overview: databases/index.md
+      - databases/yours.md
+      - databases/etcd.md
+      - databases/etcd_lock.md
+      - databases/postgres.md
+      - databases/postgres_failover.md
+      - databases/mariadb.md
+      - databases/redis.md
+      - databases/maelstrom.md
   - In your own tests: pytest.md
   - How to read a report: report.md
   - Every command: commands.md
   - Faults: faults.md
-  - Histories: histories.md
+  - Histories of other tools: histories.md
   - Hearsay's own cluster: cluster.md
   - Glossary: glossary.md
   - Changing Hearsay: changing.md
@@ -40,9 +53,9 @@ nav:
       - Linearizability: linearizability.md
       - Transactions: transactions.md
       - The protocol: protocol.md
-      - Directed schedules: directed.md
-      - Exploration: exploration.md
-      - Every schedule: exhaustive.md
+      - Schedules written by hand: directed.md
+      - How runs are chosen: exploration.md
+      - Trying every schedule: exhaustive.md
       - The bug zoo: zoo.md
-      - Gossip: gossip.md
+      - Gossip, measured: gossip.md
       - Performance: performance.md

@@ -3,11 +3,10 @@
 import re
 from typing import Any
 
-_OUTSIDE = re.compile(r"\[(?P<text>[^\]]*)\]\(\.\./(?P<path>[^)]+)\)")
 
-
-def on_page_markdown(markdown: str, **_: Any) -> str:
-    return _OUTSIDE.sub(_named, markdown)
+def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
+    up = re.escape("../" * (1 + page.file.src_uri.count("/")))
+    return re.sub(rf"\[(?P<text>[^\]]*)\]\({up}(?P<path>[^)]+)\)", _named, markdown)
 
 
 def _named(link: re.Match[str]) -> str:

@@ -14,7 +14,7 @@ from tests.harness.cli.hearsay import ROOT, hearsay, hearsay_here
 
 STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate", "zoo"})
 """Commands that start processes; the others are quicker without a process of their own."""
-PAGES = (*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").glob("*.md")))
+PAGES = (*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md")))
 TESTED = tuple(
     ROOT / "docs" / name for name in ("tutorial.md", "commands.md", "your-own-system.md")
 )

@@ -1,0 +1,41 @@
+"""For mkdocs: give the page of each database the report of a recorded run, and its source file."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from mkdocs.structure.files import File
+
+PAGES = Path(__file__).parents[1] / "databases"
+_SOURCE = re.compile(r"^\[The source of [^\]]+\]\((?P<path>[^)]+)\)$", re.MULTILINE)
+
+
+def report_of(history: Path) -> str:
+    """Check a recorded history as a user would, and return its report."""
+    command = [Path(sys.executable).with_name("hearsay"), "check", history.name, "--report"]
+    with TemporaryDirectory() as folder:
+        shutil.copy(history, folder)
+        subprocess.run(command, cwd=folder, stdout=subprocess.DEVNULL, check=False)  # noqa: S603
+        return Path(folder, f"{history.name}.report.html").read_text(encoding="utf-8")
+
+
+def on_files(files: Any, config: Any) -> Any:
+    """Add the reports to the files of the site."""
+    for history in sorted(PAGES.glob("histories/*.jsonl.gz")):
+        page = f"{history.relative_to(PAGES.parent)}.html"
+        files.append(File.generated(config, page, content=report_of(history)))
+    return files
+
+
+def on_page_markdown(markdown: str, **_: Any) -> str:
+    """Link to reports instead of histories, and show source files instead of links to them."""
+    return _SOURCE.sub(
+        lambda link: f"```python\n{(PAGES / link['path']).read_text(encoding='utf-8')}```",
+        markdown.replace(".jsonl.gz)", ".jsonl.gz.html)"),
+    )
