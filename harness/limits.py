@@ -49,7 +49,7 @@ class Limit:
         if value > self.least:
             return f"{shown} is more than {self.most:,}{self.unit}"
         rule = "more than" if self.above else "at least"
-        return f"{shown} is not {rule} {self.least:g}{self.unit}"
+        return f"{shown} is too small; it must be {rule} {self.least:g}{self.unit}"
 
 
 LIMITS: Final[Mapping[str, Limit]] = {

@@ -78,7 +78,7 @@ def plan(
     if until_ns <= 0:
         raise ImpossiblePlan(f"until_ns: {until_ns} is not above 0")
     if at_once < 1:
-        raise ImpossiblePlan(f"at_once: {at_once} is not at least 1")
+        raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
     pace = pace or Pace()
     variants = [variants_of(kind, nodes) for kind in sorted(frozenset(kinds))]
     steps: list[Timed] = []

@@ -30,6 +30,12 @@ def complete_workload(incomplete: str) -> Completions:
     return _beginning_with(incomplete, {name: about(name) for name in WORKLOADS}.items())
 
 
+def complete_model(incomplete: str) -> Completions:
+    from hearsay.checker.models.catalogue import MODELS
+
+    return [name for name in MODELS if name.startswith(incomplete)]
+
+
 def complete_faults(incomplete: str) -> Completions:
     """Return the list with its last name completed: "kill,partition" for "kill,par"."""
     from hearsay.nemesis.kinds import FAULT_KINDS

@@ -9,7 +9,12 @@ from typing import Annotated, Any, TypeAlias
 
 import typer
 
-from hearsay.harness.cli.completion import OF_OPTIONS, complete_run
+from hearsay.harness.cli.completion import (
+    OF_OPTIONS,
+    complete_model,
+    complete_run,
+    complete_workload,
+)
 from hearsay.harness.run.options import OPTIONS, RunOption
 
 EPILOG = "Exit codes: 0 valid, 1 invalid, 2 bad input, 3 inconclusive, 4 the environment failed."
@@ -47,7 +52,10 @@ StalenessOption = Annotated[
 ]
 ModelOption = Annotated[
     str | None,
-    typer.Option(help="Kind of object that the file is about: cas-register, queue, set, mutex ..."),
+    typer.Option(
+        help="Kind of object that the file is about: cas-register, queue, set, mutex ...",
+        autocompletion=complete_model,
+    ),
 ]
 InitialOption = Annotated[
     str | None,
@@ -77,7 +85,8 @@ WorkloadOption = Annotated[
     str | None,
     typer.Option(
         help="Check the file as this workload is checked: append, bank, set-full, kafka ... "
-        "('hearsay workloads' lists them; names of other tools, such as rw-register, work, too)."
+        "('hearsay workloads' lists them; names of other tools, such as rw-register, work, too).",
+        autocompletion=complete_workload,
     ),
 ]
 ConsistencyOption = Annotated[

@@ -30,7 +30,7 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import clock_for, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.quantities import how_often
+from hearsay.histories.quantities import counted, how_often
 from hearsay.nemesis.partition import cuts_in
 
 
@@ -310,8 +310,8 @@ class Diagnosis:
             bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
             if {(node, other), (other, node)} <= cuts and not bridges:
                 return (
-                    f"; both sides of the partition accepted writes (split brain): {writes[node]:,}"
-                    f" at {node} and {count:,} at {other}"
+                    f"; during that partition {node} accepted {counted(writes[node], 'write')} and"
+                    f" {other} accepted {count:,}: a split brain"
                 )
         return ""
 

@@ -138,7 +138,7 @@ def question_of(asked: Asked, opened: Opened | None = None) -> Question:
     if asked.workload is not None and asked.model is not None:
         raise BadInput("--workload and --model: give only one of them")
     if asked.jobs < 1:
-        raise BadInput(f"--jobs: {asked.jobs} is not at least 1")
+        raise BadInput(f"--jobs: {asked.jobs} is too small; it must be at least 1")
     is_bound = asked.condition == Condition.BOUNDED_STALENESS.value
     if asked.staleness_max_seconds is not None and not is_bound:
         raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")

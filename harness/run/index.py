@@ -23,7 +23,7 @@ from hearsay.harness.run.store import CAMPAIGNS, RunDirectory
 from hearsay.harness.wall_clock import utc_now
 
 FILE_NAME: Final = ".index.sqlite"
-LAYOUT: Final = 3
+LAYOUT: Final = 4
 """Version of the table's columns.  A table of another version is rebuilt."""
 
 NOT_JUDGED: Final = "not judged"
@@ -50,6 +50,7 @@ class RunSummary:
         verdict: One of ``WORDS``.
         sentence: The verdict as a sentence, or why the run cannot be read.
         found: "checker: kind" for each kind of anomaly.
+        system: The system that was tested; empty for our own cluster.
         bug: The bug of the zoo that its nodes had; empty for correct nodes.
         campaign: The campaign that it belongs to, or empty.
         size: The disk space that its files took when the row was made, in bytes.
@@ -62,6 +63,7 @@ class RunSummary:
     nodes: int
     faults: tuple[str, ...]
     time_s: float
+    system: str
     bug: str
     reads: str
     simulated: bool
@@ -86,7 +88,7 @@ class Filter:
         bug: The name of a bug; "none" for correct nodes, "any" for wrong ones.
         since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
             inclusive.
-        text: Must occur in the name, sentence, anomalies, bug or campaign, in upper or lower case.
+        text: Must occur in the name, sentence, anomalies, system, bug or campaign; case is ignored.
     """
 
     verdict: str | None = None
@@ -357,6 +359,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
             nodes=0,
             faults=(),
             time_s=0.0,
+            system="",
             bug="",
             reads="",
             simulated=False,
@@ -375,6 +378,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         nodes=config.nodes,
         faults=config.faults,
         time_s=config.time_s,
+        system=config.system or "",
         bug=config.bug or "",
         reads=config.reads,
         simulated=record.world is not None,
@@ -444,7 +448,7 @@ def _conditions(which: Filter) -> Iterator[tuple[str, tuple[str, ...]]]:
         yield "started < ?", (which.until + "~",)
     if which.text is not None:
         text = which.text.lower()
-        columns = ("name", "sentence", "found", "bug", "campaign")
+        columns = ("name", "sentence", "found", "system", "bug", "campaign")
         yield (
             "(" + " or ".join(f"instr(lower({column}), ?)" for column in columns) + ")",
             (text,) * len(columns),

@@ -98,7 +98,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
 
     def __post_init__(self) -> None:
         if self.count < 1:
-            raise ValueError(f"count: {self.count} is not at least 1")
+            raise ValueError(f"count: {self.count} is too small; it must be at least 1")
 
     def describe(self) -> str:
         return f"crash {describe_target(self.target)} {self._when()}"

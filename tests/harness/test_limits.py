@@ -44,8 +44,8 @@ def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() 
     [
         (1, None),
         (100, None),
-        (0, "0 is not more than 0 s"),
-        (-1.5, "-1.5 is not more than 0 s"),
+        (0, "0 is too small; it must be more than 0 s"),
+        (-1.5, "-1.5 is too small; it must be more than 0 s"),
         (101, "101 is more than 100 s"),
         (float("inf"), "inf is not a finite number"),
         (10**400, f"{10**400} is more than 100 s"),

@@ -75,15 +75,16 @@ export function shadeFaults(context, view, width, top, bottom) {
 
 /** Which faults held at a moment; without any, the last one before it and the next one. @param {number} moment */
 export function faultsAround(moment) {
+  const named = (/** @type {Fault} */ fault) => `fault ${nameOfFault(fault).replace(" ", " (")})`;
   const during = faultsDuring(moment, moment);
   if (during.length)
-    return `fault ${during.map((fault) => nameOfFault(fault) + (fault.meaning && `: ${fault.meaning}`)).join("; ")}`;
+    return during.map((fault) => `${named(fault)} held${fault.meaning && `: ${fault.meaning}`}`).join("; ");
   const before = faults.reduce((/** @type {Fault | null} */ last, fault) =>
     (fault.ended < moment && fault.ended > (last?.ended ?? -1) ? fault : last), null);
   const after = faults.reduce((/** @type {Fault | null} */ next, fault) =>
     (fault.began > moment && fault.began < (next?.began ?? Infinity) ? fault : next), null);
-  return ["no fault", ...(before ? [`${nameOfFault(before)} ended ${duration(moment - before.ended)} before`] : []),
-    ...(after ? [`${nameOfFault(after)} began ${duration(after.began - moment)} later`] : [])].join("; ");
+  return ["no fault held", ...(before ? [`${named(before)} ended ${duration(moment - before.ended)} before`] : []),
+    ...(after ? [`${named(after)} began ${duration(after.began - moment)} later`] : [])].join("; ");
 }
 
 /** A line at the selected moment, and a red one where an anomaly showed.

@@ -116,8 +116,14 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ),
         (MATRIX + 'faults = ["plague"]', "4: matrix[1].faults: "),
         (MATRIX + 'bugs = ["beetle"]', "4: matrix[1].bugs: 'beetle' is not one of the bugs that"),
-        (MATRIX + "time = [-1.0]", "4: matrix[1].time: -1 is not more than 0 seconds"),
-        (MATRIX + "concurrency = 0", "4: matrix[1].concurrency: 0 is not at least 1"),
+        (
+            MATRIX + "time = [-1.0]",
+            "4: matrix[1].time: -1 is too small; it must be more than 0 seconds",
+        ),
+        (
+            MATRIX + "concurrency = 0",
+            "4: matrix[1].concurrency: 0 is too small; it must be at least 1",
+        ),
         (MATRIX + "time = [3.0, nan]", "4: matrix[1].time[2]: nan is not finite"),
         (MATRIX + "rate = 1e99", "4: matrix[1].rate: 1e+99 is more than 1,000,000"),
         (MATRIX + "timeout = 1" + 99 * "0", "4: matrix[1].timeout: the number is not finite or"),

@@ -158,7 +158,10 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
         (("--around", "failure"), "--around: no failure is known"),
         (("--around", "1", "--from", "2"), "--around: cannot be combined with --from"),
         (("--only", "gossip"), "--only: 'gossip' is not one of operations"),
-        (("--around", "1", "--within", "-1"), "--within: -1 is not at least 0 ms"),
+        (
+            ("--around", "1", "--within", "-1"),
+            "--within: -1 is too small; it must be at least 0 ms",
+        ),
     ],
 )
 def test_what_makes_no_sense_is_refused(store: Path, options: tuple[str, ...], said: str) -> None:

@@ -206,7 +206,7 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
     found = Diagnosis(replace(history, faults=(fault,)), {}, {}, {})
     said = found.of(replace(STALE, evidence=(0, 1, 3))).said
     assert "cut off from n1" in said
-    assert said.endswith("(split brain): 1 at n0 and 1 at n1") == is_split
+    assert said.endswith("n0 accepted 1 write and n1 accepted 1: a split brain") == is_split
 
 
 @pytest.mark.deep

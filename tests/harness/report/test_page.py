@@ -214,6 +214,13 @@ def test_one_anomaly_of_each_kind_comes_before_more_of_the_same() -> None:
     assert page.index("1 more violation") < page.index("A 2.")
 
 
+def test_violations_that_the_verdict_only_counts_are_counted() -> None:
+    found = Anomaly(kind="a", source="s", evidence=(), explanation="e")
+    page = render(report_of(History(()), {"set-full": Invalid((found, found), more=78)}))
+    assert "79 more violations" in page
+    assert "The first 2 of 80 violations." in page
+
+
 def test_what_broke_first_comes_first() -> None:
     def anomaly(kind: str, at: int | None) -> Anomaly:
         return Anomaly(kind=kind, source="s", evidence=(), explanation=kind, at=at)

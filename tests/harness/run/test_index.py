@@ -94,6 +94,11 @@ def test_a_filter_finds_exactly_what_fits(store: Path, which: Filter, expected: 
     assert seeds(store, which) == expected
 
 
+def test_a_search_finds_the_runs_of_a_system(store: Path) -> None:
+    stored(store, RunOptions(seed=9, system="redis"), None)
+    assert seeds(store, Filter(text="Redis")) == [9]
+
+
 def test_runs_come_newest_first_in_pages(store: Path) -> None:
     with closing(RunIndex(store)) as index:
         index.refresh()
@@ -114,6 +119,7 @@ def test_a_row_says_what_the_files_say(store: Path) -> None:
         nodes=3,
         faults=("kill",),
         time_s=30.0,
+        system="",
         bug="stale-read",
         reads="linearizable",
         simulated=False,

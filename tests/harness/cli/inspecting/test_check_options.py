@@ -56,7 +56,7 @@ def test_a_run_refuses_the_options_of_files(option: str, tmp_path: Path) -> None
     [
         (("--condition", "linearizable"), "has its own condition"),
         (("--staleness-max", "0"), "needs --condition bounded-staleness"),
-        (("--jobs", "0"), "--jobs: 0 is not at least 1"),
+        (("--jobs", "0"), "--jobs: 0 is too small; it must be at least 1"),
         (("--option", "accounts=3"), "--option accounts: it tells the clients"),
         (("--rename", "raed=read"), "--rename: "),
         (("--sequential-keys",), "needs a workload of general transactions"),
