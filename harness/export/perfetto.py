@@ -35,6 +35,7 @@ Json: TypeAlias = "int | float | str | dict[str, Json]"
 CLIENTS: Final = 1
 FAULTS: Final = 2
 FIRST_NODE: Final = 3
+_THREADS_MAX: Final = 1_000_000
 _COLOURS: Final = {Ok: "good", Failed: "grey", Indeterminate: "bad"}
 
 
@@ -179,4 +180,6 @@ def _slice(
 
 def _head(phase: str, name: str, process: int, thread: int, at: int) -> dict[str, Json]:
     """Return the fields that all events have; the format wants times in microseconds."""
-    return {"ph": phase, "name": name, "pid": process, "tid": thread, "ts": at / 1e3}
+    # Perfetto mixes up threads of different processes that have the same number.
+    tid = process * _THREADS_MAX + thread
+    return {"ph": phase, "name": name, "pid": process, "tid": tid, "ts": at / 1e3}

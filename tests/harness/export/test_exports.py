@@ -96,6 +96,8 @@ def test_perfettos_file_is_of_its_format_and_holds_every_operation_in_lanes(
         assert event.dur is not None
         assert event.ts >= free.get(event.tid, 0.0), "slices of a lane must not overlap"
         free[event.tid] = event.ts + event.dur - 0.001  # Times are rounded microseconds.
+    threads = {(event.tid, event.pid) for event in trace.traceEvents if event.ph != "M"}
+    assert len(dict(threads)) == len(threads), "Perfetto drops slices if processes share a thread"
     assert len(list(slices(trace, "faults"))) == len(history.faults)
     assert {event.name for event in slices(trace, "n0")} <= {
         *("follower", "pre_candidate", "candidate", "leader"),
