@@ -172,7 +172,7 @@ def _require_laws(ops: Sequence[Op]) -> None:
         if not op.invoked <= op.completed <= FOREVER:
             raise _broken(op, "completed", f"is {op.completed}, but invoked is {op.invoked}")
         if not 0 <= op.process <= _PROCESS_MAX:
-            raise _broken(op, "process", f"is {op.process}, which is not a possible number")
+            raise _broken(op, "process", f"is {op.process}, which is not a valid process number")
         if (op.completed == FOREVER) != isinstance(op.outcome, Indeterminate):
             raise _broken(
                 op, "completed", "must be FOREVER exactly when the outcome is indeterminate"
@@ -185,7 +185,7 @@ def _require_laws(ops: Sequence[Op]) -> None:
         free_from[op.process] = op.completed
         if isinstance(op.outcome, Ok) and not answers_with(op.call, len(op.outcome.values)):
             raise _broken(
-                op, "values", f"has {len(op.outcome.values)} answers, which this call cannot have"
+                op, "values", f"has the wrong length for this call: {len(op.outcome.values)}"
             )
 
 

@@ -162,7 +162,7 @@ class _Pairing:
         process = self.processes.get(event.process)
         if process is None:
             if not 0 <= event.process <= _PROCESS_MAX:
-                raise self._broken("process", f"{event.process} is not a possible number")
+                raise self._broken("process", f"{event.process} is not a valid process number")
             self.processes[event.process] = _Process(event.op, open=True, free_from=event.time)
         else:
             if process.retired:
@@ -199,7 +199,7 @@ class _Pairing:
         if isinstance(outcome, Ok) and not answers_with(invoked.call, len(outcome.values)):
             raise self._broken(
                 "outcome.values",
-                f"op {event.op} has {len(outcome.values)} answers, which its call cannot have",
+                f"op {event.op} has the wrong number of values for its call: {len(outcome.values)}",
             )
         self.completions[event.op] = event
         process.open = False

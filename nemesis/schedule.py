@@ -124,7 +124,7 @@ def decode(text: bytes) -> Schedule:
         version = msgspec.json.decode(text, type=_Version).schema_version
         if version != SCHEMA_VERSION:
             raise MalformedSchedule(
-                f"schema_version: {version}, but this version can only read {SCHEMA_VERSION}"
+                f"schema_version: {version}, but this program reads only version {SCHEMA_VERSION}"
             )
         return msgspec.json.decode(text, type=Schedule)
     except msgspec.ValidationError as error:

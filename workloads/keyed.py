@@ -187,7 +187,7 @@ def pick(distribution: Distribution, count: int, number: int) -> int:
                 if left < weight:
                     return at
                 left -= weight
-            raise AssertionError("unreachable: left is less than all weights together")
+            raise AssertionError("unreachable: the drawn number is below the sum of the weights")
         case _:
             assert_never(distribution)
 

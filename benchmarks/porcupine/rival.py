@@ -167,4 +167,4 @@ def _word(value: Value) -> str:
         case int():
             return str(int(value))
         case _:
-            raise AssertionError("these histories have no other values")
+            raise AssertionError(f"expected None, a string or an integer, not {value!r}")

@@ -21,9 +21,11 @@ from hearsay.histories.values import identity
 class _Element:
     """The facts known about one element of a set.
 
-    ``known_at`` is the earliest completion that proves that it is in the set, and ``known_by`` the
-    operation that completed then.  ``missed`` are the later reads without it, and ``last_seen`` is
-    the last read to complete that contains it.
+    Attributes:
+        known_at: The time at which ``known_by`` completed.
+        known_by: The first operation to prove that the element is in the set: an add or a read.
+        missed: The reads that began after ``known_at`` but did not return the element.
+        last_seen: The last read, by completion time, that returned the element.
     """
 
     value: Value

@@ -48,7 +48,8 @@ def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
     asked = Asked(condition=weaker(config.condition), consistency_models=models)
     if asked.condition == Condition.BOUNDED_STALENESS.value:
         raise BadInput(
-            "--condition: bounded-staleness needs a bound, which runs lack: check the run's journal"
+            "--condition: bounded-staleness needs a bound, which cannot be set for a run;"
+            " check the run's journal afterwards"
             " with 'hearsay check FILE --condition bounded-staleness --staleness-max SECONDS'"
         )
     checkers = workload_of(config).checkers()

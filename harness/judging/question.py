@@ -179,7 +179,7 @@ def _initial(text: str) -> Contents:
         return _CONTENTS.decode(text)
     except msgspec.DecodeError as error:
         raise BadInput(
-            f"--initial: {text!r} is neither {UNKNOWN!r} nor a value nor a map in JSON: {error}"
+            f"--initial: {text!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
         ) from error
 
 

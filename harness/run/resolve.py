@@ -120,7 +120,9 @@ def check_options(chosen: RunOptions) -> None:
             check_number(name, value)
     if chosen.time_s * chosen.rate_hz > OPERATIONS_MAX:
         calls = f"{chosen.rate_hz:g} operations a second for {chosen.time_s:g} s"
-        raise BadInput(f"--rate: {calls} are more than {OPERATIONS_MAX:,} operations")
+        raise BadInput(
+            f"--rate: {calls} are more than {OPERATIONS_MAX:,} operations; lower --rate or --time"
+        )
     if chosen.system is not None:
         _check_foreign(chosen)
     elif chosen.settings:

@@ -64,7 +64,7 @@ def sentence(verdict: Verdict) -> str:
             others = f" ({len(rest) + more:,} more)" if rest else ""
             return f"Invalid: {headline_of(first)}{others}"
         case Invalid():
-            raise AssertionError("an invalid verdict carries its evidence")
+            raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):
             return f"Inconclusive: {cause.value}: {detail}"
         case _:

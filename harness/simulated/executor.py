@@ -228,4 +228,4 @@ def _run(work: Coroutine[Any, Any, None]) -> None:
     """Run a coroutine of a simulated system, which never suspends."""
     with suppress(StopIteration):
         work.send(None)
-        raise AssertionError("a simulated system suspended")
+        raise AssertionError("a coroutine of a simulated system must not suspend")

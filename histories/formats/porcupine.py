@@ -104,8 +104,8 @@ def operations_on(page: Data, line: int) -> Iterator[Operation]:
 def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> list[Entry]:
     """Return two entries for each operation, in the order of the calls.
 
-    If calls of the same client overlap, each gets a process of its own: programs that record no
-    clients number all of them 0.
+    Some programs record client 0 for every call, but a process can make only one call at a time.
+    So if any calls of a client overlap, each call of that client gets its own process.
     """
     listed = sorted(operations, key=lambda operation: operation.called)
     overlapping = _overlapping(listed)

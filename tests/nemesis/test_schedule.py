@@ -163,7 +163,7 @@ def test_a_broken_law_names_step_and_field(steps: tuple[Timed, ...], problem: st
         (
             '"schema_version": 1',
             '"schema_version": 9',
-            "schema_version: 9, but this version can only read",
+            "schema_version: 9, but this program reads only version",
         ),
         ('"at_ns": 10', '"at_ns": "x"', "step 1: at_ns: Expected `int`, got `str`"),
         ('"at_ns": 20', '"at_ns": 19', "step 2: at_ns: 19 is before 20"),

@@ -163,8 +163,8 @@ def judge_lists(
 ) -> None:
     """Compare each read with what its own transaction did to the key, and mark external reads.
 
-    The elements that the transaction appended before must be the end of the list, right after what
-    it had read.
+    A read must end with the transaction's own earlier appends.  If the transaction has read the key
+    before, the new read must equal the previous one plus the appends made in between.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:

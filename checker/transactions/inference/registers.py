@@ -43,7 +43,8 @@ _NO_KEYS: Final = np.empty(0, dtype=np.int32)
 class _Successions:
     """Pairs in the version order: ``slot[i]`` comes before ``version[i]``.
 
-    Slots are explained at ``register_kernels.link_register_reads``.
+    A *slot* identifies a state of a register.  A written value's slot is its version number; the
+    slot of key ``k``'s initial state is the number of versions plus ``k``.
     """
 
     slot: Int32s

@@ -152,6 +152,6 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
     if rebuild and not any(ran.values()):
         raise BadInput(
             f"{data}: --rebuild needs the data of at least one node, and there are none; without"
-            " --rebuild a new, empty cluster begins here"
+            " --rebuild the command creates a new, empty cluster"
         )
     return not any(ran.values())

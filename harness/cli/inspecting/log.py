@@ -44,7 +44,10 @@ class Wanted:
     def check(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names the option."""
         if self.around is not None and (self.begin_s, self.end_s) != (None, None):
-            raise BadInput("--around: cannot be combined with --from and --to; use --within")
+            raise BadInput(
+                "--around: cannot be combined with --from and --to;"
+                " use --within to set how many milliseconds to show before and after"
+            )
         for source in self.sources:
             if source not in SOURCES:
                 raise BadInput(f"--only: {not_one_of(source, SOURCES)}")

@@ -64,7 +64,9 @@ class RunsOptions:
             if value is not None and not self.prune:
                 raise BadInput(f"--{name}: works only with --prune")
         if self.prune and self.limit:
-            raise BadInput("--limit: cannot be combined with --prune; use --keep")
+            raise BadInput(
+                "--limit: cannot be combined with --prune; use --keep N to keep the latest N runs"
+            )
         if self.verdict is not None and self.verdict not in WORDS:
             raise BadInput(f"--verdict: {not_one_of(self.verdict, WORDS)}")
         return Filter(

@@ -121,7 +121,9 @@ def _write(source: Path, to: Path, options: str = "") -> ExitCode:
     if to.suffix != ".py":
         raise BadInput(f"{to}: the name of the file must end with .py")
     if f"import {to.stem}\n" in text:
-        raise BadInput(f"{to}: the file imports a package of that name; choose another")
+        raise BadInput(
+            f"{to}: this name would shadow a package that the file imports; choose another"
+        )
     try:
         with to.open("x", encoding="utf-8") as file:
             file.write(text)

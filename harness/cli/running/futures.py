@@ -70,12 +70,14 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
         command = f"hearsay replay {run.path.name} --simulated"
         raise BadInput(
             f"--until: {run.path} is a live run, and only a simulated one can go on differently;"
-            f" '{command}' makes one that is close to it"
+            f" '{command}' makes a similar simulated run"
         )
     plan = read_plan(run)
     again = simulate(plan)
     if _nanos(until_s) >= again.time:
-        raise BadInput(f"--until: {run.path} is over after {again.time / 1e9:.3f} s")
+        raise BadInput(
+            f"--until: {run.path} is over after {again.time / 1e9:.3f} s; choose an earlier time"
+        )
     if read_journal(run.journal).events != tuple(again.events):
         console.print(
             f"{run.path.name} is no longer the same run: the code has changed since.",

@@ -123,7 +123,7 @@ class Maelstrom(System):
 
     def command(self, node: Node) -> list[str]:
         if not self.bin:
-            raise ValueError("which program?  Name it with --set bin=./my_node")
+            raise ValueError("no node program was given; name it with --set bin=./my_node")
         words = shlex.split(self.bin)
         program = [str(Path(word).resolve()) if Path(word).exists() else word for word in words]
         return self.network.command(node, program)

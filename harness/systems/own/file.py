@@ -162,7 +162,7 @@ def _require_means(system: System, config: RunOptions, schedule: Schedule) -> No
         without = f" and has no {'(), '.join(lacking)}()" if lacking else ""
         raise BadInput(
             f"--faults: {refused[0]}: {type(system).__name__} runs elsewhere{without},"
-            f" so it suffers only {', '.join(suffered)}"
+            f" so the only possible faults are {', '.join(suffered)}"
         )
 
 

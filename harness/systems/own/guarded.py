@@ -179,7 +179,7 @@ class GuardedSystem:
             return str(error)
         told = self._text_or_none("unsettled", answer)
         if told is None and answer is not None:
-            raise UserCodeFailed(f"unsettled() returned {answer!r}")
+            raise UserCodeFailed(f"unsettled() returned {answer!r}, not a string or None")
         return told
 
     # --- running the user's code -----------------------------------------------

@@ -28,7 +28,7 @@ class AnyForm:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the calls of all forms."""
+        """Return every function and transaction step that some form in ``_FORMS`` supports."""
         return Vocabulary(
             frozenset().union(*(form.vocabulary.functions for form in _FORMS)),
             steps=frozenset().union(*(form.vocabulary.steps for form in _FORMS)),

@@ -15,9 +15,9 @@ from hearsay.histories.formats.forms.transactions import REGISTERS
 
 @dataclass(frozen=True, slots=True)
 class Snapshots(Objects):
-    """The base of forms with reads of many registers at once.
+    """The base class for parsing histories in which one read returns many registers.
 
-    Reads and writes may also be written as transactions.
+    A file may also record these reads and writes as ``:txn`` entries.
     """
 
     vocabulary: ClassVar = Vocabulary(

@@ -316,7 +316,9 @@ class NodeState:
         """
         position = snapshot.position
         if self.leads:
-            raise InvariantViolation(f"{self.id} leads term {self.term} and needs no snapshot")
+            raise InvariantViolation(
+                f"{self.id} leads term {self.term} and must not install a snapshot"
+            )
         self.outbox.decided.append(
             SnapshotInstalled(
                 position.index, position.term, snapshot.log_digest, image_digest(snapshot.image)

@@ -40,12 +40,12 @@ ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
     {
         "S17": "Clients cannot forge a term or an index, because requests have no field for them."
         " The codec refuses malformed messages (tests of hostile messages).",
-        "S19": "No position is sent only once, because every message between nodes states its"
-        " sender's. The transcript lost_messages_stall_nothing loses one after the other.",
-        "S25": "Nodes cannot sleep, because they are pure. The house rules ban time.sleep in all of"
-        " the source (tests/tidy).",
-        "S28": "Clock readings cannot be compared, because no record carries one. A record is fresh"
-        " by the local time of its arrival (tests of gossip).",
+        "S19": "A lost position report cannot stall a commit, because every message between nodes"
+        " repeats the sender's log position (transcript lost_messages_stall_nothing).",
+        "S25": "A node cannot block in a sleep, because its code has no I/O or clock. The house"
+        " rules ban time.sleep in all of the source (tests/tidy).",
+        "S28": "Nodes cannot compare each other's clocks, because gossip records carry no"
+        " timestamps. A node measures a record's age from its arrival (tests of gossip).",
         "S31": "This is a bug of a client. Sessions know all nodes, and ask the next one when one"
         " is down (tests of the client session).",
         "R25": "This is a bug of a harness. A session that timed out is always indeterminate"
@@ -59,30 +59,32 @@ ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
 MISSED: Final[Mapping[str, str]] = MappingProxyType(
     {
         "answers-without-term": "A deposed leader must get answers to its heartbeats, but no"
-        " request from any node that knows the next term. And this must happen before the leader"
-        " notices that it lost its majority, which is just when another one may be elected. An"
-        " earlier mixture of runs showed it once.",
-        "former-leader-postpones": "Three aimed faults must hold at once: a former leader is heard"
-        " by all but hears nobody, its clock is slow, and the leader elected after it is down for"
-        " long.",
-        "any-request-postpones": "Three aimed faults must hold at once: the node that asks for"
-        " votes is heard but hears no answer, its clock is fast, and the leader is down for long."
-        " Besides, nobody judges what a majority does while links are cut in one direction only.",
-        "counts-any-term": "The old leader must still lead when the next one is elected. One of the"
-        " next leader's voters must then get an entry from the old leader and report it, before"
-        " anything else tells the old leader of the new term. One run in 40 showed it with"
-        " isolations one right after the other, clocks far apart and lost answers to heartbeats.",
-        "adoption-is-a-vote": "Nodes that hear a leader promise not to elect another one, which"
-        " also protects them from this bug. So they must not hear it for a whole time-out, and yet"
-        " get an entry from it, between a candidate's question and its request for the vote.",
-        "forgets-vote-for-leader": "The same promise protects from this bug. Besides, a late"
-        " request must come from a node whose log lacks the leader's first entry, so the voter must"
-        " know the leader but not have pulled from it yet.",
-        "read-outlives-leadership": "A deposed leader hears at once what is committed, so its old"
-        " reads are right. Its successor must crash before it has told anybody, and the old leader"
-        " must win again within the second for which a client waits.",
-        "source-guard": "This needs the same as counts-any-term, and another node in between. An"
-        " earlier mixture of runs showed it once.",
+        " request that reveals the new term. The window is short: the old leader steps down at"
+        " about the time when a new one can first be elected. An earlier version of the random"
+        " search found the bug once.",
+        "former-leader-postpones": "Three specific faults must coincide: a former leader can send"
+        " but not receive, its clock is slow, and its successor stays down for a long time.",
+        "any-request-postpones": "Three specific faults must coincide: a candidate can send but"
+        " not receive, its clock is fast, and the leader stays down for a long time. Also, Hearsay"
+        " does not check availability while links are cut in only one direction.",
+        "counts-any-term": "A node must vote for a new leader, then pull an entry from the old"
+        " leader and report it, all before the old leader steps down or learns of the new term."
+        " One run in 40 showed the bug when the runs combined back-to-back isolations, large clock"
+        " differences and lost heartbeat answers.",
+        "adoption-is-a-vote": "A voter must receive an entry from the old leader between a"
+        " candidate's pre-vote and its real vote request. But the voter must also have missed that"
+        " leader's heartbeats for a whole election time-out, or it would refuse to vote.",
+        "forgets-vote-for-leader": "A rival's vote request must arrive after the voter learns who"
+        " won, but before it pulls the winner's first entry; after that, the rival's log is too"
+        " old to get a vote. Also, a voter that gets the winner's heartbeats refuses all vote"
+        " requests.",
+        "read-outlives-leadership": "A deposed leader normally learns the new commit point at"
+        " once, so its pending reads return current data. For a stale read, the new leader must"
+        " crash before announcing its commit point, and the old leader must be re-elected within"
+        " the client's one-second time-out.",
+        "source-guard": "The bug needs the same timing as counts-any-term, and the entry must"
+        " reach the voter through an intermediate node. An earlier version of the random search"
+        " found the bug once.",
     }
 )
 """Bugs that only directed schedules show: why random hunts miss them, and what they would need."""

@@ -345,7 +345,7 @@ MUTANTS = (
     Mutant(
         name="read-outlives-leadership",
         ids=("N12",),
-        summary="A leader goes on with a read that it began before another one led.",
+        summary="A re-elected leader answers a pending read using its old term's commit index.",
         breaks=("linearizability",),
         needs=(
             Need.READS,

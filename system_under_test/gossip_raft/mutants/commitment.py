@@ -225,7 +225,7 @@ MUTANTS = (
     Mutant(
         name="source-guard",
         ids=("M02",),
-        summary="Nodes refuse sources of a lower term, but their reports have no term.",
+        summary="Nodes check their source's term, but the leader ignores the reporter's term.",
         breaks=("leader completeness",),
         needs=(Need.PARTITION,),
         nodes_min=5,
@@ -271,7 +271,7 @@ MUTANTS = (
     Mutant(
         name="commits-uncompared",
         ids=("N11",),
-        summary="A former leader commits its own tail when its successor commits as many entries.",
+        summary="A former leader applies the new leader's commit index to its own divergent log.",
         breaks=("state-machine safety",),
         needs=(Need.PARTITION,),
         revealed_by=(

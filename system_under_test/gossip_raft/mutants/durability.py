@@ -385,7 +385,7 @@ MUTANTS = (
     Mutant(
         name="votes-before-sync",
         ids=("M13",),
-        summary="A node sends its vote before that is on its disk.",
+        summary="A node sends its vote before the vote is on its disk.",
         breaks=("one vote a term", "election safety"),
         needs=(
             Need.CRASH,

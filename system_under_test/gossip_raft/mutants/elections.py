@@ -414,7 +414,7 @@ MUTANTS = (
     Mutant(
         name="no-second-election",
         ids=("S23",),
-        summary="Nobody watches the leader after the first election.",
+        summary="Nodes never start a second election, even if the leader fails.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.PEACE),
         revealed_by=("claim",),

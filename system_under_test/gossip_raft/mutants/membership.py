@@ -123,7 +123,7 @@ MUTANTS = (
     Mutant(
         name="starts-with-old-membership",
         ids=("N07",),
-        summary="A node that starts uses the membership of an old commit point.",
+        summary="A restarted node uses the membership at its saved commit point, not the newest.",
         breaks=("leader completeness", "durability"),
         needs=(
             Need.MEMBERSHIP,

@@ -26,16 +26,21 @@ node and its disk. The correct node has no switches. Each bug also has a
 [directed schedule](directed.md): a short story that shows the bug, and in which correct nodes do
 nothing wrong. In the table, the name of each bug links to its schedule.
 
+A *hunt* makes random runs with one bug switched on, until a run catches the bug or time runs out.
+
 | column | meaning |
 |---|---|
-| catalogue | its numbers in our collection of known bugs; the letter says where a bug comes from: \
-S the original implementation of gossip-Raft, M pulling and gossip, R Raft in general, N real \
-systems since 2023 |
-| needs | the conditions without which it cannot be seen |
+| catalogue | the bug's numbers in our collection of known bugs; the letter gives the origin: \
+S = the original implementation of gossip-Raft, M = pulling and gossip, R = Raft in general, \
+N = real systems since 2023 |
+| seen | the system, issue or study in which the bug was seen, if we know of one |
+| needs | the conditions that trigger the bug |
+| nodes | the cluster size needed to show the bug |
 | revealed by | what its directed schedule violates: invariants of the traces (`checker/raft`), \
 `linearizability` of what clients saw, an `in-node assertion` with which a node stops itself, or \
-a `claim` of the story, such as "there is a leader" |
-| random | runs and CPU time until random runs found it, in {hunts} of at most 60 s |
+a `claim` in the schedule, such as "there is a leader" |
+| random | the runs and CPU time needed to catch the bug ({hunts} of at most 60 s); "no" if most \
+hunts missed it |
 | by | the checker that found it first in random runs |
 | live | whether `hearsay zoo --live` looks for it in clusters of real processes |
 | steps | faults and operations in the smallest simulated run that shows it (`mutants/shrunk/`) |
@@ -43,11 +48,12 @@ a `claim` of the story, such as "there is a leader" |
 Random runs found {random} of {all} bugs (`hearsay zoo`, 2026-11-28), and the directed schedules
 show all {all}. Three out of four random runs are adapted to the conditions that the bug needs
 ([exploration](exploration.md#hunting-a-certain-bug)); the fourth is not.
-A run counts only if the same run of correct nodes is valid. If two hunts miss a bug,
-the third is not made. One live run of 10 s for each bug found 22 of the 37 that are looked for live
-(`--hunts 1`, 2026-11-28), and accused no correct nodes. The others need races or lost writes, which
-few runs have. The bugs N01 to N18, seen in
-real systems since 2023, were hunted once each, for 10 s (2026-12-22).
+A failing run counts only if the same run is valid with correct nodes. If two hunts miss a bug, the
+third is skipped. The bugs N01 to N18 were hunted once each, for 10 s (2026-12-22).
+
+We also tried 37 bugs in live clusters, with one run of 10 s each (`--hunts 1`, 2026-11-28). These
+runs caught 22 bugs and raised no false alarms. The other bugs need races or lost writes, which
+occur in few runs.
 """
 
 _HEAD = (
@@ -61,7 +67,7 @@ _MISSED = """\
 `hearsay explore --bug NAME` finds {explored} of these {missed} by trying [every schedule of a small
 cluster](exhaustive.md), so that only {unfound} of {all} bugs need a directed schedule.
 
-| bug | why, and what would show it | steps until `hearsay explore` finds it |
+| bug | why random runs miss it | steps in the schedule that `hearsay explore` finds |
 |---|---|---|"""
 
 _SIMULATED = """\

@@ -371,7 +371,7 @@ MUTANTS = (
     Mutant(
         name="wraps-empty-anew",
         ids=("S16",),
-        summary="A follower gives an empty entry another identity than its leader did.",
+        summary="A follower changes the client session of an empty entry when it copies it.",
         breaks=("log matching",),
         needs=(Need.EMPTY,),
         revealed_by=(
@@ -395,7 +395,7 @@ MUTANTS = (
     Mutant(
         name="trusts-old-match",
         ids=("N02",),
-        summary="A deposed leader serves a waiting follower from a log that was replaced since.",
+        summary="A deposed leader answers a waiting pull without comparing the logs again.",
         breaks=("log matching", "state-machine safety"),
         needs=(Need.PARTITION, Need.DELAY),
         nodes_min=5,
@@ -411,7 +411,7 @@ MUTANTS = (
     Mutant(
         name="nothing-to-compare",
         ids=("N10",),
-        summary="A source skips the log comparison if it lacks the puller's last index.",
+        summary="A source assumes that the logs match if it has no entry at the puller's index.",
         breaks=("state-machine safety",),
         needs=(Need.ELECTION, Need.PARTITION),
         revealed_by=(
@@ -433,7 +433,7 @@ MUTANTS = (
     Mutant(
         name="source-circle",
         ids=("M05",),
-        summary="Nodes that lost the leader pull from each other, although others have more.",
+        summary="Nodes cut off from the leader pull from each other instead of a node ahead.",
         breaks=("liveness",),
         needs=(Need.SHUNNED, Need.PEACE),
         nodes_min=5,

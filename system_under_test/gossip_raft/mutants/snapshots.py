@@ -239,7 +239,7 @@ MUTANTS = (
     Mutant(
         name="snapshot-lacks-last-change",
         ids=("N17",),
-        summary="A snapshot right after a membership change has the membership before it.",
+        summary="A snapshot taken right after a membership change stores the old membership.",
         breaks=("election safety",),
         needs=(
             Need.MEMBERSHIP,

@@ -176,7 +176,7 @@ MUTANTS = (
     Mutant(
         name="skips-while-stopping",
         ids=("N04",),
-        summary="A node that is asked to end skips a committed entry and executes the next.",
+        summary="A node that is shutting down skips a committed entry and executes the next.",
         breaks=("state-machine safety", "snapshot equals replayed log"),
         needs=(Need.STOP, Need.COMPACTION),
         revealed_by=("a snapshot equals the replayed log",),

@@ -104,7 +104,7 @@ MUTANTS = (
     Mutant(
         name="adoption-is-a-vote",
         ids=("N09",),
-        summary="A node that adopts a candidate's term has voted for it, whatever its log.",
+        summary="A node votes for a candidate on adopting its term, without comparing logs.",
         breaks=("leader completeness", "durability"),
         needs=(Need.ELECTION, Need.FLAPPING, Need.DELAY),
         revealed_by=(
@@ -117,7 +117,7 @@ MUTANTS = (
     Mutant(
         name="forgets-vote-for-leader",
         ids=("N14",),
-        summary="A node that knows the leader has forgotten whom it voted for.",
+        summary="A node forgets its vote as soon as it learns who the leader is.",
         breaks=("one vote a term", "election safety"),
         needs=(
             Need.TRANSFER,
@@ -132,7 +132,7 @@ MUTANTS = (
     Mutant(
         name="refuses-former-leader",
         ids=("N13",),
-        summary="A leader that has stepped down still counts as the leader, and gets no vote.",
+        summary="Nodes do not notice that the leader stepped down, and refuse all vote requests.",
         breaks=("liveness",),
         needs=(Need.ONE_WAY_PARTITION, Need.PEACE),
         revealed_by=("claim",),

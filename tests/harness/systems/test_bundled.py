@@ -61,7 +61,7 @@ def test_a_system_names_what_is_not_installed(
 
 
 def test_maelstrom_asks_for_the_program_to_run(tmp_path: Path) -> None:
-    with pytest.raises(Raised, match=r"which program\?  Name it with --set bin="):
+    with pytest.raises(Raised, match=r"no node program was given; name it with --set bin="):
         in_time(load_system("maelstrom").command, node(tmp_path), seconds=5)
 
 

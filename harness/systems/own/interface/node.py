@@ -98,7 +98,9 @@ class Node:
         )
         if done.returncode != 0:
             lines = (done.stdout + done.stderr).strip().splitlines()[-_LINES_MAX:]
-            raise RuntimeError("\n".join((f"{words[0]} ended with {done.returncode}", *lines)))
+            raise RuntimeError(
+                "\n".join((f"{words[0]} ended with exit code {done.returncode}", *lines))
+            )
         return done.stdout
 
 

@@ -194,7 +194,8 @@ def _decode(record: wire.Record) -> Record:
         case "owner":
             if record.owner.version != VERSION:
                 raise CodecError(
-                    f"version {record.owner.version}, but this version can only read {VERSION}"
+                    f"the log has format version {record.owner.version},"
+                    f" but this program reads only version {VERSION}"
                 )
             return Owner(record.owner.cluster, NodeId(record.owner.node))
         case "persist":

@@ -68,7 +68,7 @@ class Admission:
             is_complete = not message.get("more_body", False)
             size = len(message.get("body", b""))
             if self._bytes > held and self._bytes + size > self._bytes_max:
-                raise Overloaded(f"requests in progress hold {self._bytes:,} bytes")
+                raise Overloaded(f"requests in progress already hold {self._bytes:,} bytes")
             held += size
             self._bytes += size
             return message
