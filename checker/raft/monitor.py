@@ -286,7 +286,7 @@ class _Node:
             self._findings.report(
                 Invariant.RECOVERY,
                 f"{self.name} restarted without all that was on its disk: it counts this start as"
-                f" number {event.incarnation}, although it had written down number"
+                f" number {event.incarnation}, although it had already recorded start"
                 f" {self._durable_incarnation}",
                 here,
             )

@@ -336,8 +336,8 @@ class Replica:
                 " its disk"
             )
         return (
-            f"{self._node} restarted with a log that ends {ends}, but it has written no such"
-            f" log since {should} was on its disk"
+            f"{self._node} restarted with a log that ends {ends}, which is neither the log that it"
+            " last synced nor one that it wrote afterwards"
         )
 
     def _rebuild(self, recovered: Prefix) -> None:

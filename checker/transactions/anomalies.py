@@ -177,7 +177,7 @@ def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
         what, _ = words.missed(missed, reader, "it" if reader == writer else writer)
         if len(cycle.steps) == 2 and first.kind == WR:
             return f"{what}, although it saw what {writer} wrote to {words.key(first.key)}"
-        before = " before" if reader == writer else ", although that came before"
+        before = " before" if reader == writer else ", although that write preceded the read"
         return f"{what}{before}{', by the clock' if cycle.name.endswith('-realtime') else ''}"
     title = _TITLES[cycle.name.removesuffix("-realtime").removesuffix("-process")]
     if cycle.name.endswith("-process"):

@@ -91,13 +91,13 @@ class Surroundings:
                 term = value_at(self._life.terms.get(node, ()), at, 0)
                 leaders = sorted({led.node for led in self._life.leaderships if led.term == term})
                 if len(leaders) > 1:
-                    yield f"so {' and '.join(leaders)} both became leader of that term"
+                    yield f"as a result, {' and '.join(leaders)} both became leader of that term"
             case "never settles":
                 longest = max((log[-1].value for log in self._life.logs.values() if log), default=0)
                 for each in anomaly.nodes:
                     log = self._life.logs.get(each, ())
                     if log and log[-1].value != longest:
-                        yield f"{each} got its last entry at {log[-1].at / SECOND:.3f} s"
+                        yield f"{each} has received no entry since {log[-1].at / SECOND:.3f} s"
             case "leader completeness" | "acknowledged entries are kept":
                 yield from self._careless_votes(node, at)
             case "unexpected death":

@@ -45,7 +45,7 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
         return [sources.of(op) for op in ops]
     if isinstance(model, ElementModel):
         return _by_element(ops, model)
-    if type(model) is Text:
+    if isinstance(model, Text):
         return _by_piece(ops, model.initial)
     if all(isinstance(op.call, Acquire | Release) for op in ops):
         return _by_tenure(ops)

@@ -110,7 +110,8 @@ def explain(
     culprit = _first_stuck(evidence, model, budget) or stuck or _last_answer(evidence)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
     details = (*_remarks(reduced), *_prefix_lines(part, prefix, story.clock))
-    stale = isinstance(model, Text) and tell_of_texts(part.ops, evidence, culprit.op, story.clock)
+    is_text = isinstance(model, Text)
+    stale = tell_of_texts(part.ops, evidence, culprit.op, story.clock) if is_text else None
     told, proof = stale or (story.told(model, budget), evidence)
     return _anomaly(key, told, proof, culprit.op, details=details, order=_order_of(prefix))
 

@@ -13,6 +13,7 @@ Source of the bound: Lee & Mathur, "Efficient decrease-and-conquer linearizabili
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -43,6 +44,7 @@ from hearsay.checker.linearizability.near_linear.items import (
     pair_part,
 )
 from hearsay.checker.linearizability.near_linear.trees import last_of
+from hearsay.histories.call import Value
 from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
@@ -90,9 +92,16 @@ def _ranks(rows: Rows) -> Int64s | None:
     if kinds - {int} and kinds - {str}:
         return None
     rank = np.full(len(rows.values) + 1, -1, dtype=np.int64)
-    ascending_values = sorted(range(named.size), key=values.__getitem__)  # type: ignore[arg-type]
-    rank[named[ascending_values]] = np.arange(named.size)
+    rank[named[_ascending(values)]] = np.arange(named.size)
     return rank
+
+
+def _ascending(values: list[Value]) -> Int64s:
+    if values and isinstance(values[0], int):  # Numpy would also take "10" for a number.
+        with suppress(OverflowError):
+            return np.argsort(np.array(values, dtype=np.int64), kind="stable")
+    order = sorted(range(len(values)), key=values.__getitem__)  # type: ignore[arg-type]
+    return np.array(order, dtype=np.int64)
 
 
 def _answer(rows: Rows, key: int, rank: Int64s, code: int, core: list[int]) -> Answer[Clash]:

@@ -253,7 +253,7 @@ class Reasons:
         conclusions = [self._concluded[number] for number in sorted(needed)]
         for first, second, otherwise in conclusions:
             yield _because(
-                _order(first.writer, second.writer), self._reason(second, first, otherwise)
+                _order(first.writer, second.writer), self._why_before(first, second, otherwise)
             )
         reasons = (*(each.otherwise for each in conclusions), one, other)
         self.alternatives = tuple(against.cycle for against in (one, other) if against.cycle)
@@ -280,7 +280,9 @@ class Reasons:
         # The state before all writes comes first, and a conclusion need not be stated twice.
         if first.version >= 0 and other.way != (order,):
             how = (
-                self._reason(second, first, other) if other.way else "as lists that were read show"
+                self._why_before(first, second, other)
+                if other.way
+                else "as lists that were read show"
             )
             yield _because(order, how)
         if one.reader >= 0:
@@ -288,6 +290,14 @@ class Reasons:
             yield f"But {_name(one.reader)} {self._missed(first, second)}"
         else:
             yield f"But {_because(opposite, self._known(second, one))}"
+
+    def _why_before(self, first: _Entry, second: _Entry, otherwise: _Against) -> str:
+        """Say why ``first`` was written before ``second``; this is a step, not a contradiction."""
+        known = self._known(first, otherwise)
+        if otherwise.reader < 0:
+            return known
+        read = f"{_name(otherwise.reader)} {self._missed(second, first)}"
+        return f"{known}. {read}, so {_name(second.writer)} wrote it last"
 
     def _reason(self, first: _Entry, second: _Entry, against: _Against) -> str:
         """Say in one sentence why ``first`` cannot have been written before ``second``."""

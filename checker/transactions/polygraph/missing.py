@@ -86,7 +86,7 @@ def no_order(
     if demand.by == "past" and reasons.stale is not None:
         reader, key, seen, later = reasons.stale
         what = f"read {few_words.key(key)} -> {few_words.value(seen) if seen >= 0 else 'nil'}"
-        what += f", although it knew of the later {few_words.value(later)}"
+        what += f", although it depends on the later write of {few_words.value(later)}"
         sentence, headline = f"T{reader + 1} {what}", f"{words.processes(rows[reader])} {what}"
     return Finding(
         kind=demand.anomaly,

@@ -86,7 +86,8 @@ def test_the_fewest_transactions_are_shown_and_what_speaks_against_each_order() 
     (anomaly,) = broken(FRACTURED, "serializable").anomalies
     assert anomaly.evidence == (0, 1, 2)
     assert anomaly.details[3:] == (
-        "T2 came before T1: T3 read y from T2, yet it read x -> 1 from T1, not the 2 of T2",
+        "T2 came before T1: T3 read y from T2. T3 read x -> 1 from T1, not the 2 of T2, so T1 "
+        "wrote it last",
         "T3 read x from T1",
         "But T3 read y -> 2 from T2, not the 1 of T1",
         "breaks view-serializable, read-atomic, repeatable-read and all stronger levels, "

@@ -132,7 +132,7 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
 
 def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
     shown = hearsay_here("workloads", "lock")
-    assert "Finds: a lock held by two at a time" in shown.stdout
+    assert "Finds: a lock held by two processes at once" in shown.stdout
     assert "reconnect-ops" in shown.stdout
     (as_json,) = [
         w for w in json.loads(hearsay_here("workloads", "--json").stdout) if w["name"] == "lock"

@@ -69,7 +69,7 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(held: FaultWindow, 
 @pytest.mark.parametrize(
     ("found", "told"),
     [
-        (violation("one vote a term"), "so n0 and n1 both became leader of that term"),
+        (violation("one vote a term"), "as a result, n0 and n1 both became leader of that term"),
         (violation("a node falls behind"), "n0 pulled entries from n1"),
         (violation("no leader"), "n0 was a leader from 0.000 s on"),
         (
@@ -110,7 +110,7 @@ def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -
         for node, at in [("n0", 2), ("n1", 1)]
     }
     stuck = replace(violation("never settles"), nodes=("n0", "n1"))
-    assert Surroundings([], traces).explain(stuck) == "n1 got its last entry at 1.000 s"
+    assert Surroundings([], traces).explain(stuck) == "n1 has received no entry since 1.000 s"
 
 
 def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
