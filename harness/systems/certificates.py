@@ -15,8 +15,10 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
 )
 
 
-def make_security(directory: Path, nodes: Iterable[str]) -> Security:
+def make_security(directory: Path, nodes: Iterable[str], hosts: Iterable[str] = ()) -> Security:
     """Make the certificates that ``directory`` lacks; return what clients need to connect.
+
+    ``hosts`` are the machines on which the cluster serves HTTPS.
 
     Raises:
         EnvironmentFailure: The certificates cannot be made, or existing ones are broken.
@@ -27,7 +29,7 @@ def make_security(directory: Path, nodes: Iterable[str]) -> Security:
     )
 
     try:
-        make_certificates(directory, nodes, utc_now())
+        make_certificates(directory, nodes, utc_now(), hosts)
         return load_security(directory, CLIENTS)
     except (CertificatesFailed, OSError) as error:
         raise EnvironmentFailure(f"certificates: {error}") from error

@@ -15,10 +15,14 @@ app = typer.Typer(
 
 ClusterConfiguration = Annotated[
     Path | None,
-    typer.Option(help="Configuration file of the cluster; default: the one in --data."),
+    typer.Option(
+        help="Configuration file of the cluster; default: cluster-configuration.json in --data, "
+        "or in the current directory."
+    ),
 ]
-ClusterData = Annotated[
-    Path, typer.Option(help="Data directory of the running cluster: --data of 'cluster up'.")
+ClusterData = Annotated[Path, typer.Option(help="Directory for the cluster's data and logs.")]
+Rebuild = Annotated[
+    bool, typer.Option("--rebuild", help="Rebuild lost or damaged nodes from the others.")
 ]
 CLUSTER_DATA = Path("cluster-data")
 
@@ -33,20 +37,41 @@ def cluster_up(
     gateway_port: Annotated[
         int, typer.Option(help="Port of the gateway on 127.0.0.1; 0: any free port.")
     ] = 8000,
-    data: Annotated[Path, typer.Option(help="Directory for the nodes' data.")] = CLUSTER_DATA,
+    data: ClusterData = CLUSTER_DATA,
     bug: Annotated[
         str | None,
         typer.Option(help="Run nodes with this deliberate bug ('hearsay run --bug list')."),
     ] = None,
     tls: Annotated[bool, typer.Option("--tls", help="Use mutual TLS on every link.")] = False,
-    rebuild: Annotated[
-        bool, typer.Option("--rebuild", help="Rebuild lost or damaged nodes from the others.")
-    ] = False,
+    rebuild: Rebuild = False,
 ) -> None:
     """Start a cluster and its HTTP gateway; Ctrl-C stops both."""
     from hearsay.harness.cli.cluster.up import up
 
     raise typer.Exit(up(nodes, configuration, gateway_port, data, bug, tls=tls, rebuild=rebuild))
+
+
+@app.command("node")
+def cluster_node(
+    name: Annotated[str, typer.Argument(help="Name of the node in the configuration file.")],
+    configuration: ClusterConfiguration = None,
+    data: ClusterData = CLUSTER_DATA,
+    rebuild: Rebuild = False,
+) -> None:
+    """Start one node of a cluster; Ctrl-C stops it."""
+    from hearsay.harness.cli.cluster.up import run_node
+
+    raise typer.Exit(run_node(name, configuration, data, rebuild=rebuild))
+
+
+@app.command("gateway")
+def cluster_gateway(
+    configuration: ClusterConfiguration = None, data: ClusterData = CLUSTER_DATA
+) -> None:
+    """Start the HTTP gateway of a cluster; Ctrl-C stops it."""
+    from hearsay.harness.cli.cluster.up import run_gateway
+
+    raise typer.Exit(run_gateway(configuration, data))
 
 
 @app.command("status")

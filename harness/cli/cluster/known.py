@@ -5,20 +5,34 @@ from __future__ import annotations
 from pathlib import Path
 
 from hearsay.harness.errors import BadInput
+from hearsay.harness.systems.certificates import make_security
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     Configuration,
+    host_of,
     load_configuration,
 )
+from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
 
 
 def known_cluster(configuration: Path | None, data: Path) -> Configuration:
-    """Read the file ``configuration``, or else the configuration of the cluster in ``data``.
+    """Read the file ``configuration``, or else the one in ``data`` or the current directory.
 
     Raises:
-        BadInput: No cluster was started there.
+        BadInput: There is no such file.
         ConfigurationError: The file cannot be read or is wrong.
     """
-    if configuration is None and not (data / FILE_NAME).exists():
-        raise BadInput(f"there is no cluster in {data}; start one: hearsay cluster up")
-    return load_configuration(configuration or data / FILE_NAME)
+    file = configuration or next(filter(Path.exists, (data / FILE_NAME, Path(FILE_NAME))), None)
+    if file is None:
+        raise BadInput(
+            f"there is no {FILE_NAME} here and no cluster in {data}; start one: hearsay cluster up"
+        )
+    return load_configuration(file)
+
+
+def secured(known: Configuration, *newcomers: str) -> Security | None:
+    """Make the certificates that are missing; return those of clients, or ``None`` without TLS."""
+    if known.tls is None:
+        return None
+    served = filter(None, (known.gateway, *known.metrics.values()))
+    return make_security(known.tls, (*known.addresses, *newcomers), map(host_of, served))

@@ -1,4 +1,4 @@
-"""``hearsay cluster add | remove | transfer``: change a cluster that ``cluster up`` runs."""
+"""``hearsay cluster add | remove | transfer``: change a running cluster."""
 
 from __future__ import annotations
 
@@ -7,11 +7,10 @@ import signal
 from pathlib import Path
 from typing import Final, assert_never
 
-from hearsay.harness.cli.cluster.known import known_cluster
+from hearsay.harness.cli.cluster.known import known_cluster, secured
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.systems.certificates import make_security
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
     Administration,
@@ -98,8 +97,7 @@ async def _ask(known: Configuration, request: Administration) -> Results | Unava
 
 
 def _administrator(known: Configuration) -> Administrator:
-    security = None if known.tls is None else make_security(known.tls, known.addresses)
-    return Administrator(known.addresses, known.cluster, security)
+    return Administrator(known.addresses, known.cluster, secured(known))
 
 
 def _conclude(answer: Results | Unavailable | Lost, success: str) -> ExitCode:
@@ -132,7 +130,6 @@ def _newcomer(
         before = load_configuration(earlier)
         address, observed = before.address(node), before.metrics.get(node)
     peers = {peer: where for peer, where in known.addresses.items() if peer != node}
-    members = tuple(known.addresses) if known.members is None else known.members
     spec = NodeSpec(
         id=node,
         address=address,
@@ -142,10 +139,12 @@ def _newcomer(
         topology=known.topology,
         tls=known.tls,
         metrics=observed,
-        members=tuple(member for member in members if member != node),
+        members=tuple(member for member in known.first_members if member != node),
     )
     addresses = {**peers, node: spec.address}
-    whole = Configuration(earlier, known.cluster, addresses, None, known.timing, spec.members)
+    whole = Configuration(
+        earlier, known.cluster, addresses, None, known.timing, spec.members, known.tls
+    )
     parse_configuration(whole.encode().decode(), earlier)  # Reports mistakes early.
     return spec
 
@@ -158,8 +157,7 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
         console.print(str(death), style="red", markup=False)
         stop.set()
 
-    if known.tls is not None:
-        make_security(known.tls, (*known.addresses, spec.id))
+    secured(known, spec.id)
     process = NodeProcess(known.cluster, spec, died)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):

@@ -86,6 +86,17 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
     return ExitCode.ENVIRONMENT
 
 
+async def has_held_an_election(configuration: Configuration) -> bool:
+    """Return whether any node answers that it has entered a term."""
+    security = security_of(configuration, CLIENTS)
+    connections = Connections(configuration.addresses, configuration.cluster, security)
+    try:
+        asked = (_ask(connections, node, RequestId(1)) for node in connections.nodes)
+        return any(status and status.term for status in await asyncio.gather(*asked))
+    finally:
+        await connections.close()
+
+
 async def _looks(
     connections: Connections, stop: asyncio.Event, *, watch: bool
 ) -> AsyncIterator[Statuses]:

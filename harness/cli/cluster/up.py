@@ -1,18 +1,20 @@
-"""``hearsay cluster up``: run a cluster and its gateway for use by hand."""
+"""``hearsay cluster up | node | gateway``: run a cluster, or one part of it, for use by hand."""
 
 from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from hearsay.harness.cli.cluster.known import known_cluster, secured
+from hearsay.harness.cli.cluster.status import has_held_an_election
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.limits import not_a_bug
-from hearsay.harness.systems.certificates import make_security
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
@@ -55,14 +57,14 @@ def up(
         raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
     if tls and configuration is not None:
         raise BadInput('--tls: set "tls" in the configuration file instead')
-    try:
+    with _as_command_errors(data):
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
             given = load_configuration(configuration)
             copy = replace(given, file=data / FILE_NAME)
             if configuration.resolve() != copy.file.resolve():
                 copy.file.write_bytes(copy.encode())
-            return asyncio.run(_serve(copy, data, bug, rebuild=rebuild))
+            return _run_all(copy, data, bug, rebuild=rebuild)
         ports = [ReservedPort() for _ in range(nodes)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
@@ -76,7 +78,50 @@ def up(
             metrics={node: port.address for node, port in observed.items()},
         )
         chosen.file.write_bytes(chosen.encode())
-        return asyncio.run(_serve(chosen, data, bug, rebuild=rebuild))
+        return _run_all(chosen, data, bug, rebuild=rebuild)
+
+
+def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool) -> ExitCode:
+    """Run one node until Ctrl-C.  Raises the same errors as ``up``.
+
+    A node without data may have voted before it lost them (PROTOCOL rule 12).  So if the others
+    have already held an election, it does not vote until it has caught up with them.
+    """
+    with _as_command_errors(data):
+        known, node = known_cluster(configuration, data), NodeId(name)
+        known.node_config(node)
+        if node not in known.first_members:
+            raise BadInput(f'{known.file}: "members" lacks {node}; use: hearsay cluster add {node}')
+        _secure(known)
+        if not rebuild and not (data / node / IDENTITY).exists():
+            if _mark(data, node).exists():
+                raise BadInput(
+                    f"{data}: {node} has run before, but its data are missing:"
+                    " --rebuild restores them from the other nodes"
+                )
+            rebuild = asyncio.run(has_held_an_election(known))
+            how = "copies the others' data before it votes" if rebuild else "starts as a new node"
+            Terminal().print(f"{node} has no data, so it {how}.", markup=False)
+        return asyncio.run(_serve(known, data, (node,), rebuild=rebuild))
+
+
+def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
+    """Run the HTTP gateway until Ctrl-C.  Raises the same errors as ``up``."""
+    with _as_command_errors(data):
+        known = known_cluster(configuration, data)
+        if known.gateway is None:
+            example = '"gateway": {"address": "127.0.0.1:8000"}'
+            raise ConfigurationError(known.file, "gateway", f"is missing; add {example}")
+        _secure(known)
+        data.mkdir(parents=True, exist_ok=True)
+        return asyncio.run(_serve(known, data, (), with_gateway=True))
+
+
+@contextmanager
+def _as_command_errors(data: Path) -> Iterator[None]:
+    """Turn the errors of a cluster into the errors of a command."""
+    try:
+        yield
     except ConfigurationError as error:
         raise BadInput(str(error)) from error
     except LiveError as error:
@@ -85,53 +130,81 @@ def up(
         raise EnvironmentFailure(f"{data}: {error.strerror}") from error
 
 
+def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:
+    nodes, has_gateway = known.first_members, known.gateway is not None
+    if _is_new(nodes, data, rebuild=rebuild):
+        Terminal().print("The cluster is new and empty.")
+    _secure(known)
+    return asyncio.run(_serve(known, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
+
+
+def _secure(known: Configuration) -> None:
+    """Make the certificates that are missing, and say where they are."""
+    if known.tls is not None:
+        new = "" if known.tls.exists() else "  (new; other machines need a copy of these)"
+        secured(known)
+        Terminal().print(f"certificates  {known.tls}{new}", markup=False)
+
+
+def _mark(data: Path, node: NodeId) -> Path:
+    """Return the file that says that ``node`` has run; it outlives the node's directory."""
+    return data / f".{node}.started"
+
+
 async def _serve(
-    configuration: Configuration, data: Path, bug: str | None, *, rebuild: bool
+    known: Configuration,
+    data: Path,
+    nodes: Sequence[NodeId],
+    bug: str | None = None,
+    *,
+    rebuild: bool = False,
+    with_gateway: bool = False,
 ) -> ExitCode:
-    is_new = _is_new(configuration.addresses, data, rebuild=rebuild)
+    """Run some parts of a cluster until Ctrl-C, or until all of them have died."""
     console = Terminal()
     stop = asyncio.Event()
+    alive = len(nodes) + with_gateway
 
     def died(death: Death) -> None:
+        nonlocal alive
         console.print(str(death), style="red", markup=False)
+        alive -= 1
+        if not alive:
+            stop.set()
 
-    if configuration.tls is not None:
-        make_security(configuration.tls, configuration.addresses)
     specs = [
         NodeSpec(
             id=node,
-            address=address,
-            peers={n: a for n, a in configuration.addresses.items() if n != node},
+            address=known.addresses[node],
+            peers={n: a for n, a in known.addresses.items() if n != node},
             directory=data / node,
-            timing=configuration.timing,
-            topology=configuration.topology,
+            timing=known.timing,
+            topology=known.topology,
             bug=bug,
-            tls=configuration.tls,
-            metrics=configuration.metrics.get(node),
+            tls=known.tls,
+            metrics=known.metrics.get(node),
+            members=known.members,
         )
-        for node, address in configuration.addresses.items()
+        for node in nodes
     ]
-    cluster = ClusterProcesses(configuration.cluster, specs, died)
-    gateway = GatewayProcess(configuration.file, data / "gateway.log", died)
+    cluster = ClusterProcesses(known.cluster, specs, died)
+    gateway = GatewayProcess(known.file, data / "gateway.log", died)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop.set)
     try:
-        scheme = "http" if configuration.tls is None else "https"
+        scheme = "http" if known.tls is None else "https"
         for node, started in (await cluster.start_all(rebuild=rebuild)).items():
+            _mark(data, node).touch()
             seen = "" if started.metrics is None else f"  {scheme}://{started.metrics}/metrics"
             console.print(f"{node}  {started.address}{seen}", markup=False)
-        if is_new:
-            console.print("The cluster is new and empty.")
-        if configuration.tls is not None:
-            console.print(f"certificates  {configuration.tls}", markup=False)
-        if configuration.gateway is not None:
-            url = f"{scheme}://{await gateway.start()}"
-            console.print(f"gateway  {url}  (Ctrl-C stops everything)", markup=False)
+        if with_gateway:
+            console.print(f"gateway  {scheme}://{await gateway.start()}", markup=False)
+        console.print("Press Ctrl-C to stop.")
         await stop.wait()
     finally:
         await asyncio.gather(gateway.stop(), cluster.stop_all())
-    return ExitCode.VALID
+    return ExitCode.VALID if alive else ExitCode.ENVIRONMENT
 
 
 def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:

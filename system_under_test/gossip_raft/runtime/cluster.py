@@ -16,6 +16,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     LOOPBACK,
     Configuration,
+    host_of,
 )
 from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
     Command,
@@ -154,7 +155,7 @@ class NodeProcess:
             self._is_to_end = False
             self._hindered.clear()
             said = await self._process.start(*more)
-            address = f"{LOOPBACK}:{said['port']}"
+            address = f"{host_of(self.spec.address)}:{said['port']}"
             self._started = Started(
                 address, said["pid"], Incarnation(said["incarnation"]), said.get("metrics")
             )
@@ -326,7 +327,7 @@ class GatewayProcess:
         Raises:
             ProcessFailed: It ended or was not ready in time; the message has its last log lines.
         """
-        return f"{LOOPBACK}:{(await self._process.start())['port']}"
+        return str((await self._process.start())["gateway"])
 
     async def kill(self) -> None:
         """Kill the gateway; return when it is dead and reaped."""

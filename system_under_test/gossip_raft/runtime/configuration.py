@@ -11,6 +11,7 @@
 
 ``gateway``, ``timing``, ``topology`` and ``tls`` are optional. ``tls`` turns on mutual TLS on all
 links, with the certificates in that directory, which is relative to the configuration file.
+Addresses may name other hosts than 127.0.0.1 only with ``tls``.
 
 A node may also have ``"metrics": {"address": "127.0.0.1:9001"}``, where Prometheus finds its
 metrics.
@@ -72,7 +73,7 @@ _TOPOLOGY_WORDS: Final[Mapping[str, type[Heartbeats | Shape]]] = {
 _TOPOLOGY_COUNTS: Final = ("children_max", "depth_max")
 _TOPOLOGY_FIELDS: Final = {*_TOPOLOGY_WORDS, *_TOPOLOGY_COUNTS}
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
-_ADDRESS: Final = re.compile(r"(.*):([0-9]{1,5})")
+_ADDRESS: Final = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*):([0-9]{1,5})")
 _PORT_MAX: Final = 65535
 
 
@@ -97,6 +98,10 @@ class Configuration:
     metrics: Mapping[NodeId, str] = field(default_factory=dict)
     topology: Mapping[str, int | str] = field(default_factory=dict)
 
+    @property
+    def first_members(self) -> tuple[NodeId, ...]:
+        return tuple(self.addresses) if self.members is None else self.members
+
     def node_config(self, node: NodeId) -> NodeConfig:
         """Return the settings of ``node`` for the core.
 
@@ -113,9 +118,8 @@ class Configuration:
         for name, value in self.topology.items():
             words = _TOPOLOGY_WORDS.get(name)
             overrides[name] = value if words is None else words(value)
-        members = tuple(self.addresses) if self.members is None else self.members
         try:
-            return NodeConfig(id=node, members=members, **overrides)
+            return NodeConfig(id=node, members=self.first_members, **overrides)
         except ValueError as error:
             field_at_fault = str(error).partition(":")[0]
             section = "topology" if field_at_fault in _TOPOLOGY_FIELDS else "timing"
@@ -151,6 +155,19 @@ class Configuration:
         if self.members is not None:
             document["members"] = list(self.members)
         return json.dumps(document, indent=2).encode() + b"\n"
+
+
+def host_of(address: str) -> str:
+    """Return the host of an address of the form host:port."""
+    return address.rpartition(":")[0]
+
+
+def is_allowed(address: str, *, has_tls: bool) -> bool:
+    """Return whether a cluster may use ``address``.
+
+    Without TLS it must stay on this machine, because it answers anybody who can connect.
+    """
+    return address.startswith(f"{LOOPBACK}:") or (has_tls and bool(_ADDRESS.fullmatch(address)))
 
 
 def load_configuration(file: Path) -> Configuration:
@@ -192,7 +209,11 @@ def parse_configuration(text: str, file: Path) -> Configuration:
     tls = root.section("tls").directory(file.parent) if root.has("tls") else None
     members = _members(root, addresses) if root.has("members") else None
     root.done()
-    _refuse_duplicates(file, addresses, gateway, metrics)
+    parts = {f"nodes.{node}": address for node, address in addresses.items()}
+    parts |= {} if gateway is None else {"gateway": gateway}
+    places = parts | {f"nodes.{node}.metrics": address for node, address in metrics.items()}
+    _check_addresses(file, places, has_tls=tls is not None)
+    _require_reachable(file, parts)
     return Configuration(file, cluster, addresses, gateway, timing, members, tls, metrics, topology)
 
 
@@ -258,10 +279,7 @@ class _Object:
         matched = _ADDRESS.fullmatch(text)
         if matched is None or int(matched[2]) > _PORT_MAX:
             self.fail("address", f"must be host:port, but is {text!r}")
-        if matched[1] != LOOPBACK:
-            # Without "tls", nodes and gateway answer anybody who can connect.
-            self.fail("address", f"must be on {LOOPBACK}, but is {text!r}")
-        return f"{LOOPBACK}:{int(matched[2])}"
+        return f"{matched[1].lower()}:{int(matched[2])}"
 
     def directory(self, base: Path) -> Path:
         """Read the field ``directory`` of an object that has no other field."""
@@ -328,18 +346,23 @@ def _topology(section: _Object) -> dict[str, int | str]:
     return topology
 
 
-def _refuse_duplicates(
-    file: Path,
-    addresses: Mapping[NodeId, str],
-    gateway: str | None,
-    metrics: Mapping[NodeId, str],
-) -> None:
+def _require_reachable(file: Path, parts: Mapping[str, str]) -> None:
+    """Refuse an address of a node or the gateway at which the other parts cannot reach it."""
+    hosts = {place: host_of(address) for place, address in parts.items()}
+    is_spread = any(host != LOOPBACK for host in hosts.values())
+    for place, host in hosts.items():
+        if is_spread and host in (LOOPBACK, "0.0.0.0"):  # noqa: S104  It is refused.
+            problem = f"other machines cannot connect to {host}; use the machine's own address"
+            raise ConfigurationError(file, f"{place}.address", problem)
+
+
+def _check_addresses(file: Path, places: Mapping[str, str], *, has_tls: bool) -> None:
+    """Refuse an address that is used twice, or that would need TLS."""
     taken: dict[str, str] = {}
-    places = {f"nodes.{node}": address for node, address in addresses.items()}
-    places |= {f"nodes.{node}.metrics": address for node, address in metrics.items()}
-    if gateway is not None:
-        places["gateway"] = gateway
     for place, address in places.items():
+        if not is_allowed(address, has_tls=has_tls):
+            problem = f'must be on {LOOPBACK} unless "tls" is set, but is {address!r}'
+            raise ConfigurationError(file, f"{place}.address", problem)
         if address.endswith(":0"):
             continue
         if address in taken:

@@ -83,6 +83,7 @@ from hearsay.system_under_test.gossip_raft.runtime.clock import pause
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     LOOPBACK,
     Configuration,
+    host_of,
     load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
@@ -155,6 +156,7 @@ class GatewayService:
         timeouts: SessionTimeouts,
         security: Security | None = None,
     ) -> None:
+        self.host: Final = host_of(configuration.gateway or "") or LOOPBACK
         self._security = security
         self._connections = Connections(configuration.addresses, configuration.cluster, security)
         self._idempotent = IdempotentRequests(self._execute_as, self._commands_at)
@@ -179,9 +181,9 @@ class GatewayService:
             PortInUse: There is no free port.
         """
         self._server, port = await start_server(
-            GATEWAY, self._serve_ack, f"{LOOPBACK}:0", security=self._security
+            GATEWAY, self._serve_ack, f"{self.host}:0", security=self._security
         )
-        self.acknowledge_to = f"{LOOPBACK}:{port}"
+        self.acknowledge_to = f"{self.host}:{port}"
         self._looking = asyncio.get_running_loop().create_task(self._look())
 
     async def close(self) -> None:
@@ -348,7 +350,7 @@ class GatewayHttp:
             exception_handlers={Overloaded: _on_overload, BodyTooSlow: _on_slow_body},
         )
         admission = Admission(routes, _overloaded, requests_max, bytes_max)
-        self.app: Final = OwnPagesOnly(admission, _problem)
+        self.app: Final = OwnPagesOnly(admission, _problem, service.host)
 
     async def _put_all(self, request: HttpRequest) -> Response:
         body = await _body(request)
@@ -505,8 +507,8 @@ class _HttpServer(uvicorn.Server):
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)
         assert sockets is not None
-        host, port = sockets[0].getsockname()
-        say_ready(gateway=f"{host}:{port}", port=port, pid=os.getpid())
+        _, port = sockets[0].getsockname()
+        say_ready(gateway=f"{self.config.host}:{port}", port=port, pid=os.getpid())
 
 
 async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> ExitCode:
@@ -524,6 +526,7 @@ async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> Exit
     server = _HttpServer(
         uvicorn.Config(
             GatewayHttp(service).app,
+            host=service.host,
             lifespan="off",
             log_config=None,
             access_log=False,

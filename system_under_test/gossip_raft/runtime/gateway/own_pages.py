@@ -18,31 +18,32 @@ HOSTS: Final = frozenset({"127.0.0.1", "localhost"})
 class OwnPagesOnly:
     """ASGI middleware in front of ``app`` that refuses requests from pages of other sites.
 
-    The answer to them is ``refusal(status, reason)``.
+    The answer to them is ``refusal(status, reason)``. ``host`` is the name of this server.
     """
 
-    def __init__(self, app: ASGIApp, refusal: Callable[[int, str], ASGIApp]) -> None:
+    def __init__(self, app: ASGIApp, refusal: Callable[[int, str], ASGIApp], host: str) -> None:
+        self._hosts = HOSTS | {host}
         self._app = app
         self._refusal = refusal
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        objection = objection_to(scope) if scope["type"] == "http" else None
+        objection = objection_to(scope, self._hosts) if scope["type"] == "http" else None
         app = self._app if objection is None else self._refusal(*objection)
         await app(scope, receive, send)
 
 
-def objection_to(scope: Scope) -> tuple[int, str] | None:
+def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str] | None:
     """Return the HTTP status and the reason if the request is to be refused, else ``None``.
 
-    1. ``Host`` must name this machine. Another name that resolves to 127.0.0.1 does not
+    1. ``Host`` must be one of ``hosts``. Another name that resolves to 127.0.0.1 does not
        count (DNS rebinding).
     2. ``Origin``, if given, must be this very server.
     3. A link on another site may lead a person here, but that site may make no other requests.
     """
     headers = Headers(scope=scope)
     host = headers.get("host", "").lower()
-    if host.partition(":")[0] not in HOSTS:
-        return 421, "The Host header must name 127.0.0.1 or localhost."
+    if host.partition(":")[0] not in hosts:
+        return 421, f"The Host header must name {' or '.join(sorted(hosts))}."
     origin = headers.get("origin")
     if origin is not None and origin.lower().partition("://")[2] != host:
         return 403, "A page of another site made this request."

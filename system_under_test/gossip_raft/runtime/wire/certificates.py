@@ -14,8 +14,10 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -41,13 +43,16 @@ _BACKDATED: Final = timedelta(days=1)
 _COMMON_NAME_MAX: Final = 64
 
 
-def make_certificates(directory: Path, nodes: Iterable[str], now: datetime) -> None:
+def make_certificates(
+    directory: Path, nodes: Iterable[str], now: datetime, hosts: Iterable[str] = ()
+) -> None:
     """Create the missing certificates in ``directory`` for ``nodes`` and the clients.
 
     Args:
         directory: Made if absent, readable by its owner only.
         nodes: The names of the nodes.
         now: The time in UTC; the certificates are valid from one day earlier.
+        hosts: The machines that serve the gateway or metrics; HTTPS clients check these names.
 
     Raises:
         CertificatesFailed: A name does not fit, or a file cannot be read or written.
@@ -56,18 +61,29 @@ def make_certificates(directory: Path, nodes: Iterable[str], now: datetime) -> N
     for name in names:
         if len(name) > _COMMON_NAME_MAX or name in (AUTHORITY, LOOPBACK):
             raise CertificatesFailed(f"a node with certificates cannot be named {name!r}")
+    # A machine may be named like a node, but only that node's certificate may have the name.
+    shared = sorted({LOOPBACK, *hosts} - {name.lower() for name in names})
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        authority, authority_key = _authority(directory, now)
-        for name in names:
-            if not certificate_file(directory, name).exists():
-                key = ec.generate_private_key(ec.SECP256R1())
-                certificate = _node_certificate(name, key, authority, authority_key, now)
-                _write(directory, name, certificate, key)
+        with _locked(directory):
+            for name in names:
+                if not certificate_file(directory, name).exists():
+                    _write(directory, name, *_node_certificate(directory, name, shared, now))
     except OSError as error:
         raise CertificatesFailed(f"certificates in {directory}: {error.strerror}") from error
     except ValueError as error:
         raise CertificatesFailed(f"certificates in {directory}: {error}") from error
+
+
+@contextmanager
+def _locked(directory: Path) -> Iterator[None]:
+    """Hold a lock on ``directory``, so that nodes that start together create one authority."""
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def _authority(
@@ -94,23 +110,29 @@ def _authority(
 
 
 def _node_certificate(
-    name: str,
-    key: ec.EllipticCurvePrivateKey,
-    authority: x509.Certificate,
-    authority_key: ec.EllipticCurvePrivateKey,
-    now: datetime,
-) -> x509.Certificate:
-    hosts = x509.SubjectAlternativeName([x509.DNSName(name), x509.IPAddress(IPv4Address(LOOPBACK))])
+    directory: Path, name: str, hosts: Iterable[str], now: datetime
+) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
+    authority, authority_key = _authority(directory, now)
+    key = ec.generate_private_key(ec.SECP256R1())
+    names = x509.SubjectAlternativeName([x509.DNSName(name), *map(_host_name, hosts)])
     # Both purposes, because a node is a client and a server.
     purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-    return (
+    certificate = (
         _builder(_name(name), authority.subject, key, authority_key, now)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_usage(authority=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
-        .add_extension(hosts, critical=False)
+        .add_extension(names, critical=False)
         .sign(authority_key, hashes.SHA256())
     )
+    return certificate, key
+
+
+def _host_name(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(IPv4Address(host))
+    except ValueError:
+        return x509.DNSName(host)
 
 
 def _builder(

@@ -26,7 +26,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     RequestVote,
 )
 from hearsay.system_under_test.gossip_raft.core.types import RequestId
-from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK
+from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, is_allowed
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import (
@@ -163,7 +163,7 @@ class GrpcNetwork:
         # AckEntries goes to an address that a client chose, so the host must be checked.
         target = NodeId(message.target)
         address = self._addresses.get(target) or self._look_up(target) or message.target
-        if not _is_ours(address):
+        if not self._may_call(address):
             log.warning("message to %s not sent: no known address", message.target)
             return
         if self._in_flight[address] >= IN_FLIGHT_MAX:
@@ -175,6 +175,9 @@ class GrpcNetwork:
         call = self._peer(address, message.target).start(encoded, timeout_ns / 1e9)
         self._calls.add(call)
         call.add_done_callback(partial(self._end_call, address, message, encoded))
+
+    def _may_call(self, address: str) -> bool:
+        return is_allowed(address, has_tls=self._security is not None)
 
     def _peer(self, address: str, target: str) -> Peer:
         # The key has the name, too, because a client may give the address of a peer as its own.
@@ -247,8 +250,9 @@ class GrpcNetwork:
         if _highest_term(message) > TERM_MAX:
             raise CodecError("the term is impossibly high")
         body = message.body
-        if isinstance(body, AddServer) and not _is_ours(body.address):
-            raise CodecError(f"the address of {body.node}, {body.address!r}, is not on {LOOPBACK}")
+        if isinstance(body, AddServer) and not self._may_call(body.address):
+            wanted = f"on {LOOPBACK}" if self._security is None else "host:port"
+            raise CodecError(f"the address of {body.node}, {body.address!r}, is not {wanted}")
 
     def _deliver(self, message: Message, call: Call) -> None:
         """Hand ``message`` to the node, whose reply will answer ``call``.
@@ -273,10 +277,6 @@ def _highest_term(message: Message) -> int:
     if isinstance(message.body, RequestVote):
         terms.append(message.body.term)
     return max(terms)
-
-
-def _is_ours(address: str) -> bool:
-    return address.startswith(f"{LOOPBACK}:")
 
 
 def _drop(_message: Message) -> None:

@@ -221,4 +221,4 @@ def test_a_cluster_that_lost_all_its_data_is_not_rebuilt_from_nothing(tmp_path: 
     done = hearsay("cluster", "up", "--gateway-port", "0", "--data", tmp_path, "--rebuild")
     assert done.returncode == 2, done
     assert "--rebuild needs the data of at least one node" in done.stderr
-    assert "without --rebuild a new, empty cluster begins" in done.stderr
+    assert "without --rebuild the command creates a new" in done.stderr

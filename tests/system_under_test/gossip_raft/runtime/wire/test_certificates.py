@@ -83,6 +83,13 @@ def test_a_place_where_nothing_can_be_written_is_named(tmp_path: Path) -> None:
         make_certificates(tmp_path, ["n0"], NOW)
 
 
+def test_no_certificate_gets_the_name_of_another_node_from_its_machine(tmp_path: Path) -> None:
+    make_certificates(tmp_path, ["n0", "n1"], NOW, hosts=["n0", "db.example"])
+    certificate = x509.load_pem_x509_certificate((tmp_path / "n1.pem").read_bytes())
+    names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert names.get_values_for_type(x509.DNSName) == ["n1", "db.example"]
+
+
 def test_a_key_of_another_certificate_is_not_loaded(tmp_path: Path) -> None:
     make_certificates(tmp_path, ["n0", "n1"], NOW)
     load_security(tmp_path, "n0")
