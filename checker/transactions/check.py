@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -37,17 +38,23 @@ from hearsay.checker.transactions.kernels import GARBAGE
 from hearsay.checker.transactions.polygraph.decide import DEMANDS, Orders
 from hearsay.checker.transactions.polygraph.missing import no_order
 from hearsay.checker.transactions.polygraph.solve import Answer
-from hearsay.checker.transactions.repeated import ambiguity_of
+from hearsay.checker.transactions.repeated import Decisions, ambiguity_of
 from hearsay.checker.transactions.sessions import broken_guarantees
 from hearsay.checker.transactions.words import Words
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Verdict, concluded
 from hearsay.histories.call import NOTHING
 from hearsay.histories.columns import UInt8s
 from hearsay.histories.history import History
+from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
 """In larger histories (number of transactions) only the models that were asked for are judged."""
+
+_STEPS_MAX: Final = 200_000
+_TRIES_MIN: Final = 64
+_TRIES_MAX: Final = 1_000
+"""A history with repeated values is judged again and again: about ``_STEPS_MAX`` steps in all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,7 +108,7 @@ def check(
         ``Invalid`` with the anomalies that rule out one of the models. Its note says which models
         they rule out, weakest first, and the strongest still possible. ``Valid`` if no such
         anomaly was found; a note names anomalies that only stronger models forbid.
-        ``Inconclusive`` if nothing was answered, or if writes are not unique.
+        ``Inconclusive`` if nothing was answered, or if repeated values leave too many choices.
 
     Raises:
         KeyError: No workload or model has that name.
@@ -121,29 +128,46 @@ def judge(
 ) -> Judgement:
     """Find every anomaly of a history, and whether it has the order that ``models`` demand.
 
-    If a read of a register may have seen one of several writes, it is enough that one choice of
-    writes explains the history.
+    If a read may have seen one of several writes, it is enough that one choice of writes
+    explains the history.
 
     Cost: O(n log n), plus searches if there are cycles, or if no order is obvious.
     """
     kind = WORKLOADS[workload]
     judgement = _judged(columns, kind, models, budget, assumed)
-    if kind.lists or not judgement.ambiguous or not judgement.is_kept(models):
+    if not judgement.ambiguous or not judgement.is_kept(models):
         return judgement
-    ambiguity = ambiguity_of(columns, judgement.inferred.writes)
-    broken: list[tuple[tuple[str, ...], TxnColumns]] = []
-    for way in ambiguity.ways():
-        told_apart = _judged(way, kind, models, budget, assumed, explains=False)
-        if told_apart.is_kept(models):
-            return _judged(way, kind, models, budget, assumed)
-        broken.append((told_apart.ruled_out, way))
-    if not ambiguity.is_small or budget.deadline():
-        reads = f"{len(ambiguity.choices):,} reads of repeated values were left out"
-        return replace(judgement, ambiguous=f"{judgement.ambiguous}: {reads}")
-    always = frozenset.intersection(*(frozenset(ruled_out) for ruled_out, _ in broken))
-    _, likeliest = min(broken, key=lambda each: len(each[0]))
-    shown = _judged(likeliest, kind, models, budget, assumed)
-    return replace(shown, ruled_out=tuple(each for each in shown.ruled_out if each in always))
+    ambiguity = ambiguity_of(columns, judgement.inferred.writes, lists=kind.lists)
+    tries_left = min(max(_STEPS_MAX // len(columns.f), _TRIES_MIN), _TRIES_MAX)
+    broken: list[tuple[tuple[str, ...], Decisions]] = []
+
+    def holds(decided: Decisions) -> bool:
+        nonlocal tries_left
+        if not tries_left or budget.deadline():
+            raise TimeoutError
+        tries_left -= 1
+        tried = _judged(ambiguity.resolved(decided), kind, models, budget, assumed, explains=False)
+        if not tried.is_kept(models):
+            broken.append((tried.ruled_out, decided))
+        return tried.is_kept(models)
+
+    with suppress(TimeoutError):
+        if (found := ambiguity.search(holds, {})) is not None:
+            return _judged(ambiguity.resolved(found), kind, models, budget, assumed)
+        always = frozenset.intersection(*(frozenset(ruled_out) for ruled_out, _ in broken))
+        if kind.lists:  # The search assumed that all reads of a list agree on its order.
+            always &= frozenset(ruled_out_by(["incompatible-order"]))
+        if ambiguity.is_complete and not always.isdisjoint(models):
+            _, mildest = min(broken, key=lambda each: (-len(each[1]), len(each[0])))
+            shown = _judged(ambiguity.resolved(mildest), kind, models, budget, assumed)
+            caveat = " (some values were written repeatedly; any other choice of writers fails too)"
+            return replace(
+                shown,
+                ruled_out=tuple(model for model in shown.ruled_out if model in always),
+                findings=tuple(replace(f, sentence=f.sentence + caveat) for f in shown.findings),
+            )
+    reads = f"the check left out {counted(len(distinct(ambiguity.read)), 'read')} of such values"
+    return replace(judgement, ambiguous=f"{judgement.ambiguous}: {reads}")
 
 
 def _judged(
@@ -276,8 +300,8 @@ def _not_falsified(judgement: Judgement, models: Sequence[str], summary: str) ->
             reason = f"reads reveal too little of the order of writes to decide about {model}"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, reason)
     answered = int(np.count_nonzero(columns.outcome == OK))
-    counted = f"{answered:,} of {len(columns.index):,} transactions answered"
-    return concluded((), _observed(columns), f"{counted}{summary and '; but '}{summary}")
+    share = f"{answered:,} of {len(columns.index):,} transactions answered"
+    return concluded((), _observed(columns), f"{share}{summary and '; but '}{summary}")
 
 
 def _observed(columns: TxnColumns) -> Observations:

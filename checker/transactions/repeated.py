@@ -1,16 +1,20 @@
-"""Find out which write a read saw, where a value was written to a register more than once.
+"""Search for the write that each read saw, where a value was written to a key more than once.
 
 Each such read leaves a choice. If one combination of choices explains the history, that is enough.
+A correct history stays correct when reads are left out. So if some choices lead to a violation
+while all other such reads are left out, no combination that includes them needs to be tried.
+
+Example: T1, T2 and T3 each write x = 1 and y = 1, and T4 reads x -> 1 and y -> nil. All three
+choices for T4's read of x make it a fractured read, so the choices of other readers do not matter.
 """
 
 from __future__ import annotations
 
-from bisect import bisect
-from collections.abc import Iterator
+from bisect import bisect, bisect_left
+from collections import Counter
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from itertools import islice, product
-from math import prod
-from typing import Final
+from typing import Final, TypeAlias
 
 import numpy as np
 
@@ -18,37 +22,62 @@ from hearsay.checker.transactions.inference.base import Writes
 from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
-WAYS_MAX: Final = 64
-"""At most this many combinations of choices are tried."""
+_NEAR_MAX: Final = 64
+"""Only this many writes before the likeliest one, and as many after it, are tried for a read."""
 
 _BEFORE_ALL: Final = -1
 """Stands for a write if a read of nil may have seen the state before all writes."""
+_UNDECIDED: Final = -2
+
+Decisions: TypeAlias = Mapping[int, int]
+"""Maps the number of a choice to the micro-operation that was chosen as the writer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ambiguity:
-    """The reads of a history that may have seen one of several writes.
+    """The values that reads saw and that several writes may have produced.
 
     Attributes:
         columns: The history.
         writer: Per version the micro-operation that wrote it, if only one did.
-        place: Shape (r,), where the answers of these reads are in ``columns.seen``.
-        choices: Per read the micro-operations that may have written what it saw, the likeliest
-            first.
+        place: Shape (r,), where these values are in ``columns.seen``.
+        read: Shape (r,), the micro-operation that saw each.
+        choice: Shape (r,), the number of the choice that decides who wrote each. All reads of a
+            list share their choices, because they must agree on the order of its elements.
+        choices: Per choice the micro-operations to choose from, the likeliest first.
+        is_complete: Whether ``choices`` has all possible writers.
     """
 
     columns: TxnColumns
     writer: Int32s
     place: Int64s
+    read: Int64s
+    choice: Int64s
     choices: tuple[tuple[int, ...], ...]
+    is_complete: bool
 
-    @property
-    def is_small(self) -> bool:
-        """Return whether there are few enough combinations of choices to try them all."""
-        return prod(map(len, self.choices)) <= WAYS_MAX
+    def search(self, holds: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
+        """Extend ``decided`` to all choices so that it ``holds``; return None if nothing does.
 
-    def ways(self) -> Iterator[TxnColumns]:
-        """Yield the history as if each write had a value of its own, the likeliest choice first."""
+        Try the likeliest writers first. If they fail, branch on the first choice at which they do.
+        """
+        rest = [(at, each[0]) for at, each in enumerate(self.choices) if at not in decided]
+
+        def guessed(count: int) -> Decisions:
+            return {**decided, **dict(rest[:count])}
+
+        if holds(guessed(len(rest))):
+            return guessed(len(rest))
+        if not rest or not holds(decided):
+            return None
+        at, _ = rest[bisect_left(range(1, len(rest)), True, key=lambda n: not holds(guessed(n)))]
+        for writer in self.choices[at]:
+            if (found := self.search(holds, {**decided, at: writer})) is not None:
+                return found
+        return None
+
+    def resolved(self, decided: Decisions) -> TxnColumns:
+        """Return the history with a version for each write, and without the undecided reads."""
         columns = self.columns
         made = np.flatnonzero(columns.f == WRITE)
         argument = np.full(len(columns.f), -1, dtype=np.int32)
@@ -57,26 +86,33 @@ class Ambiguity:
         version = np.arange(len(columns.values), dtype=np.int32) + len(made)
         known = self.writer >= 0
         version[known] = argument[self.writer[known]]
-        values = [columns.values[v] for v in columns.argument[made]]
+        values = [*(columns.values[v] for v in columns.argument[made]), *columns.values]
         # Rename written nils, to tell them from the state before all writes.
         values = ["nil" if value is None else value for value in values]
-        for way in islice(product(*self.choices), WAYS_MAX if self.is_small else 1):
-            seen = version[columns.seen]
-            chosen = np.array(way, dtype=np.int64)
-            seen[self.place] = np.where(chosen == _BEFORE_ALL, -1, argument[chosen])
-            counts = np.diff(columns.seen_offset)
-            counts[np.repeat(np.arange(len(counts)), counts)[seen < 0]] = 0
-            yield replace(
-                columns,
-                argument=argument,
-                seen=seen[seen >= 0],
-                seen_offset=np.concatenate([[0], np.cumsum(counts)]),
-                version_key=np.concatenate([columns.key[made], columns.version_key]),
-                values=(*values, *columns.values),
-            )
+        writers = np.full(len(self.choices), _UNDECIDED)
+        writers[list(decided)] = list(decided.values())
+        chosen = writers[self.choice]
+        seen = version[columns.seen]
+        seen[self.place] = np.where(chosen < 0, -1, argument[np.maximum(chosen, 0)])
+        kept = np.ones(len(columns.f), dtype=np.bool_)
+        kept[self.read[chosen == _UNDECIDED]] = False
+        counts = np.diff(columns.seen_offset)
+        seen = seen[np.repeat(kept, counts) & (seen >= 0)]
+        counts[self.read[chosen == _BEFORE_ALL]] = 0
+        return replace(
+            columns,
+            offset=np.concatenate([[0], np.cumsum(kept)])[columns.offset],
+            f=columns.f[kept],
+            key=columns.key[kept],
+            argument=argument[kept],
+            seen=seen,
+            seen_offset=np.concatenate([[0], np.cumsum(counts[kept])]),
+            version_key=np.concatenate([columns.key[made], columns.version_key]),
+            values=tuple(values),
+        )
 
 
-def ambiguity_of(columns: TxnColumns, writes: Writes) -> Ambiguity:
+def ambiguity_of(columns: TxnColumns, writes: Writes, *, lists: bool) -> Ambiguity:
     """Return the reads that may have seen one of several writes, according to ``writes``.
 
     Cost: O(n log n).
@@ -88,14 +124,29 @@ def ambiguity_of(columns: TxnColumns, writes: Writes) -> Ambiguity:
         writers.setdefault(int(columns.argument[m]), []).append(m)
     place = np.flatnonzero(writes.repeated[columns.seen])
     reads = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))[place]
-    choices = tuple(
-        _choices(columns, writes.txn_of, m, writers.get(int(columns.seen[at]), []))
-        for m, at in zip(reads.tolist(), place.tolist(), strict=True)
-    )
-    return Ambiguity(columns, writes.writer, place, choices)
+    # A choice is about a version and its read, or about its nth occurrence in a list.
+    numbers: dict[tuple[int, int], int] = {}
+    occurrences = Counter[tuple[int, int]]()
+    choice = np.empty(len(place), dtype=np.int64)
+    for at, seen in enumerate(zip(columns.seen[place].tolist(), reads.tolist(), strict=True)):
+        subject = (seen[0], occurrences[seen]) if lists else seen
+        choice[at] = numbers.setdefault(subject, len(numbers))
+        occurrences[seen] += 1
+    candidates = _appenders if lists else _writers
+    choices = tuple(candidates(columns, writes.txn_of, at, writers[v]) for v, at in numbers)
+    is_complete = all(len(each) <= 2 * _NEAR_MAX for each in writers.values())
+    return Ambiguity(columns, writes.writer, place, reads, choice, choices, is_complete)
 
 
-def _choices(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) -> tuple[int, ...]:
+def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -> tuple[int, ...]:
+    """Return the appends that may be the ``nth`` occurrence of their value, the likeliest first."""
+    appends = np.array(made)
+    failed_last = appends[np.argsort(columns.outcome[txn_of[appends]] == FAILED, kind="stable")]
+    nearest = np.argsort(np.abs(np.arange(len(made)) - nth), kind="stable")
+    return tuple(failed_last[nearest[: 2 * _NEAR_MAX]].tolist())
+
+
+def _writers(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) -> tuple[int, ...]:
     """Return the writes that a read may have seen, the likeliest first.
 
     A transaction that had just written the value itself saw its own write. Otherwise the likeliest
@@ -107,9 +158,9 @@ def _choices(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) ->
     if held is not None and held in made:
         return (held,)
     ended = int(columns.completed[own])
-    if len(made) > 2 * WAYS_MAX:
+    if len(made) > 2 * _NEAR_MAX:
         near = bisect(made, ended, key=lambda m: int(columns.completed[txn_of[m]]))
-        made = made[max(near - WAYS_MAX, 0) : near + WAYS_MAX]
+        made = made[max(near - _NEAR_MAX, 0) : near + _NEAR_MAX]
     others = [m for m in made if txn_of[m] != own]
     sound = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others or made
     sound.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended))

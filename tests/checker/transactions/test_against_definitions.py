@@ -43,12 +43,10 @@ def test_clocks_tell_what_each_transaction_knew(
 
 
 @pytest.mark.parametrize("lists", [True, False])
-def test_values_written_twice_and_written_nils_raise_no_false_alarm(
-    lists: bool, depth: int
-) -> None:
+def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: int) -> None:
     counts = with_repeated_values(range(60 * depth), lists=lists)
-    assert counts["serializable: broken"] >= counts["serializable: seen"] > 3 * depth
-    assert lists or counts["serializable: kept"] > 15 * depth
+    assert counts["serializable: broken"] == counts["serializable: seen"] > 3 * depth
+    assert counts["serializable: kept"] > 15 * depth
 
 
 def test_every_level_is_judged_as_its_formula_says(depth: int) -> None:

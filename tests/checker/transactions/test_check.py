@@ -258,11 +258,23 @@ def test_nothing_answered_is_unknown() -> None:
     assert isinstance(check(parse_history("")), Inconclusive)
 
 
-def test_appends_that_are_not_unique_leave_it_open() -> None:
-    twice = "0: append x 1 [0, 1]\n1: append x 1 [2, 3]\n1: read x -> [1, 1] [4, 5]"
-    verdict = check(parse_history(twice))
+def test_repeated_appends_are_decided_unless_time_runs_out() -> None:
+    twice = parse_history("0: append x 1 [0, 1]\n1: append x 1 [2, 3]\n1: read x -> [1, 1] [4, 5]")
+    assert isinstance(check(twice), Valid)
+    verdict = check(twice, budget=Budget(deadline=lambda: True))
     assert isinstance(verdict, Inconclusive)
     assert "1 was written to x more than once" in verdict.detail
+    assert "left out 1 read" in verdict.detail
+
+
+@pytest.mark.parametrize(("last", "expected"), [("1", Valid), ("nil", Invalid)])
+def test_reads_of_repeated_values_are_not_tried_in_all_combinations(
+    last: str, expected: type
+) -> None:
+    calls = ["txn { write x 1; write y 1 }"] * 3 + ["txn { read x; read y } -> 1 | 1"] * 20
+    calls.append(f"txn {{ read x; read y }} -> 1 | {last}")
+    history = parse_history("\n".join(f"{n}: {call} [{n}, 99]" for n, call in enumerate(calls)))
+    assert isinstance(check(history, workload="wr", models=["serializable"]), expected)
 
 
 def test_a_search_that_had_no_time_is_unknown() -> None:
