@@ -173,6 +173,24 @@ class CheckedHistory:
         return verdict
 
 
+def check(
+    history: Path | str | History | Iterable[Op],
+    *,
+    model: str | None = None,
+    workload: str | None = None,
+    consistency_model: str | None = None,
+) -> Verdict:
+    """Check a history outside of pytest; arguments and errors are those of ``CheckedHistory``.
+
+    The message of ``NotValid`` includes the evidence.
+    """
+    checker = CheckedHistory([])
+    try:
+        return checker(history, model=model, workload=workload, consistency_model=consistency_model)
+    except NotValid:
+        raise NotValid(*checker.told) from None
+
+
 def _place_of(system: System | str, module: ModuleType) -> str:
     """Return what to pass to ``hearsay run --system`` for ``system``: "FILE:NAME"."""
     if isinstance(system, str):

@@ -6,7 +6,8 @@
 * ``in_steps`` makes a call out of steps (``Step``), each a read or a write: for databases.
 * ``find_program`` finds a database's server, or says which package has it.
 * ``MaelstromNetwork`` and ``MaelstromClient`` connect nodes that speak Maelstrom's protocol.
-* ``History`` and ``Op`` are operations that happened, which tests can build and check.
+* ``History`` and ``Op`` are operations that happened, which tests can build.
+* ``check`` raises ``AssertionError`` with the evidence unless a history, or its file, is valid.
 
 Each name is imported when it is first used, so that a pytest session that does not need Hearsay
 is not slowed down by its plugin.
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from hearsay.harness.systems.own.interface.programs import find_program
     from hearsay.harness.systems.own.interface.steps import Step, in_steps
     from hearsay.harness.systems.own.interface.system import Client, System
+    from hearsay.harness.testing import check
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -85,6 +87,7 @@ __all__ = [
     "Transfer",
     "Txn",
     "Write",
+    "check",
     "find_program",
     "in_steps",
 ]
@@ -99,6 +102,7 @@ _ELSEWHERE: Final = {
     "System": "harness.systems.own.interface.system",
     "find_program": "harness.systems.own.interface.programs",
     "in_steps": "harness.systems.own.interface.steps",
+    "check": "harness.testing",
     "History": "histories.history",
     "Op": "histories.op",
 }
