@@ -48,7 +48,7 @@ _READ_COMMITTED_AS_SNAPSHOTS: Final = (
 
 TRIALS: Final = (
     Trial("--system etcd --faults partition,kill,pause --time 15"),
-    Trial("--system etcd --workload append --faults partition,kill --time 15"),
+    Trial("--system etcd --workload append --faults partition,kill,pause --time 15"),
     Trial("--system etcd --workload set-full --faults partition,kill,pause --time 15"),
     Trial("--system etcd --workload watch --faults partition,kill,pause --time 15"),
     Trial(
@@ -59,7 +59,9 @@ TRIALS: Final = (
         " --time 15 --condition linearizable",
         "Stale read",
     ),
-    Trial("--system etcd --workload lock --option hold-ms=300 --faults partition,pause --time 15"),
+    Trial(
+        "--system etcd --workload lock --option hold-ms=300 --faults partition,kill,pause --time 15"
+    ),
     Trial(
         "--system etcd --workload lock --option hold-ms=4000 --faults none --time 15 --set lease=2",
         "other owners held the lock",
@@ -122,8 +124,10 @@ TRIALS: Final = (
     Trial("--system redis --workload set-full --faults partition", "lost-element"),
     Trial("--system redis --workload append --faults partition", "incompatible-order"),
     Trial("--system redis --nodes 1 --workload set-full --faults power,tear,flip-bit --time 20"),
+    Trial("--system redis --nodes 1 --faults kill,pause --time 15"),
+    Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),
-    Trial(f"--system maelstrom {_GOSSIP} --faults partition,weather,pause --time 15"),
+    Trial(f"--system maelstrom {_GOSSIP} --faults partition,weather,pause,skew --time 15"),
     Trial(f"--system maelstrom {_ONCE} --faults partition,weather --time 15", "never settles"),
 )
 

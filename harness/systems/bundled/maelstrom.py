@@ -1,6 +1,6 @@
 """Any Maelstrom node: a program that speaks Maelstrom's protocol on stdin and stdout.
 
-Name the program with --set bin=./my_node, and one of Maelstrom's workloads: echo, unique-ids,
+Type `hearsay run --system maelstrom --set bin=./my_node` and add a --workload: echo, unique-ids,
 broadcast, g-set, g-counter, pn-counter, lin-kv, kafka, txn-list-append or txn-rw-register.
 """
 

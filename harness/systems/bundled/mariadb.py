@@ -70,6 +70,7 @@ class Client:
 class MariaDB(System):
     user = "mysql"  # It refuses to run as root.
     refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
+    files = ("data/ib_logfile0",)
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
 
     @property
