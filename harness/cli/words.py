@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, assert_never
 
-from hearsay.checker.anomalies import rule_broken_by
+from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.faults import fates
 from hearsay.checker.reasons import Reason
 from hearsay.checker.verdict import (
+    SHOWN_MAX,
     Anomaly,
     Inconclusive,
     Invalid,
@@ -30,7 +30,6 @@ COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 FAULTS_MAX: Final = 10
 """``fault_lines`` shows at most this many faults."""
 
-_OF_A_KIND_MAX: Final = 3
 _REASONS_MAX: Final = 3
 _DETAILS_MAX: Final = 12
 _PROOF_MAX: Final = 40
@@ -100,15 +99,13 @@ def failure_lines(verdicts: Mapping[str, Verdict], history: History, others: str
         yield f"The whole proof: {others}"
 
 
-def explanation_lines(
-    verdicts: Mapping[str, Verdict], history: History, of_a_kind_max: int = _OF_A_KIND_MAX
-) -> Iterator[str]:
-    """Yield all violations in order of time, with a few of each kind, and what is inconclusive.
+def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
+    """Yield all violations, the first of each kind in full, and what is inconclusive.
 
     If there is neither, yield what each checker has judged.  A lone checker's verdict is not
     repeated, because the overall verdict printed above says the same.
     """
-    yield from _invalid_lines(verdicts, history, of_a_kind_max)
+    yield from _invalid_lines(verdicts, history)
     is_valid = isinstance(combine(verdicts.values()), Valid)
     for name, verdict in verdicts.items():
         match verdict:
@@ -126,23 +123,22 @@ def explanation_lines(
                 assert_never(verdict)
 
 
-def _invalid_lines(
-    verdicts: Mapping[str, Verdict], history: History, of_a_kind_max: int
-) -> Iterator[str]:
+def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
     found = [
         (checker, anomaly)
         for checker, verdict in verdicts.items()
         if isinstance(verdict, Invalid)
         for anomaly in verdict.anomalies
     ]
-    counts = Counter[str]()
+    kinds: dict[str, list[tuple[str, Anomaly]]] = {}
     for checker, anomaly in sorted(found, key=lambda each: by_time(each[1])):
-        counts[anomaly.kind] += 1
-        if counts[anomaly.kind] <= of_a_kind_max:
-            yield from _anomaly_lines(checker, anomaly, history)
-    for kind, count in counts.items():
-        if count > of_a_kind_max:
-            yield f"... and {count - of_a_kind_max:,} more of {kind} (--json prints them all)"
+        kinds.setdefault(anomaly.kind, []).append((checker, anomaly))
+    for first, *others in kinds.values():
+        yield from _anomaly_lines(*first, history)
+        if others:
+            yield f"  And {len(others):,} more like it (--json prints their evidence):"
+        for _, other in others[:SHOWN_MAX]:
+            yield _shortened(f"    {headline_of(other).said}")
 
 
 def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:

@@ -12,7 +12,7 @@ from rich.text import Text
 from hearsay.checker.base import Budget
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import Counts, Latency, stats
-from hearsay.checker.verdict import SHOWN_MAX, Verdict, combine
+from hearsay.checker.verdict import Verdict, combine
 from hearsay.harness.cli.inspecting.check import FileOptions, check_file
 from hearsay.harness.cli.inspecting.target import history_file
 from hearsay.harness.cli.planted_bug import styled
@@ -112,7 +112,7 @@ def _explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     console = Terminal()
     verdict = combine(verdicts.values())
     console.print(sentence(verdict), style=f"bold {COLOURS[word(verdict)]}", markup=False)
-    for line in explanation_lines(verdicts, _history(run), SHOWN_MAX):
+    for line in explanation_lines(verdicts, _history(run)):
         console.print(line, markup=False)
     console.print(f"report  {run.report}", markup=False)
     console.print(f"repeat  {run.read_record().command}", markup=False)

@@ -94,12 +94,13 @@ def test_of_many_operations_the_first_and_the_last_are_shown() -> None:
     assert shown == ["op 0", "op 1", "... 18 more operations, then", *last]
 
 
-def test_of_many_anomalies_a_few_of_each_kind_are_shown() -> None:
+def test_of_many_anomalies_the_first_of_each_kind_is_shown_in_full() -> None:
     found = Invalid((*[anomaly("lost", 1)] * 5, anomaly("found", 2)))
     lines = list(explanation_lines({"b": found}, HISTORY))
-    assert sum(line.startswith("lost (") for line in lines) == 3
+    assert sum(line.startswith("lost (") for line in lines) == 1
     assert sum(line.startswith("found (") for line in lines) == 1
-    assert lines[-1] == "... and 2 more of lost (--json prints them all)"
+    assert "  And 4 more like it (--json prints their evidence):" in lines
+    assert lines.count("    Why") == 4
 
 
 def test_long_lines_are_shortened_in_the_middle() -> None:
