@@ -10,8 +10,8 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from multiprocessing.connection import Connection, wait
 from typing import Any, Generic, Self, TypeVar
 
-from hearsay.harness.collecting import collect_seldom
 from hearsay.harness.errors import EnvironmentFailure
+from hearsay.harness.garbage_collection import collect_seldom
 from hearsay.harness.wall_clock import deadline_after
 from hearsay.system_under_test.processes.own import die_with_parent
 

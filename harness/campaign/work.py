@@ -220,7 +220,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
 def _shrink(place: Place, item: Shrink, clock: RunClock) -> Shrunk:
     spent = spent_after(place.budget.shrink_seconds)
     is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
-    plans = _closest(place, item) if item.task.live else iter((item.task.plan(),))
+    plans = _plan_from_live_run(place, item) if item.task.live else iter((item.task.plan(),))
     plan = next((plan for plan in plans if _fails_so(place, item, plan)), None)
     if plan is None:
         why = (
@@ -243,7 +243,7 @@ def _shrink(place: Place, item: Shrink, clock: RunClock) -> Shrunk:
     )
 
 
-def _closest(place: Place, item: Shrink) -> Iterator[Plan]:
+def _plan_from_live_run(place: Place, item: Shrink) -> Iterator[Plan]:
     """Return simulated runs that come close to the live run, at most ``CLOSEST_WORLDS``."""
     run = RunDirectory(Path(place.store) / item.run)
     return islice(worlds(closest(run, run.read_record())), CLOSEST_WORLDS)

@@ -16,7 +16,7 @@ from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.judging.asked import checkers_of
 from hearsay.harness.live.executor import LiveRun, Watcher
-from hearsay.harness.live.stop_on_violation import Sentry, monitor_for
+from hearsay.harness.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.resolve import clients_of, opening_of, workload_of
 from hearsay.harness.run.seal import seal
@@ -100,7 +100,7 @@ async def run_live(
                     watcher=watcher,
                 )
                 if monitor is not None:
-                    live.watcher = Sentry(watcher, monitor, live.interrupt)
+                    live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
                 if isinstance(running, ForeignSystem):
                     running.theirs.check()
                     running.theirs.on_wrong = live.interrupt

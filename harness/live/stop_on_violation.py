@@ -32,7 +32,7 @@ def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMo
     raise BadInput(f"--stop-on-violation: {workload} cannot be checked during the run")
 
 
-class Sentry:
+class StopOnViolation:
     """A watcher that stops the run when a monitor finds a violation."""
 
     def __init__(

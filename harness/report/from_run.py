@@ -15,7 +15,7 @@ from hearsay.harness.report.data import CheckResult, ReportData, span_of
 from hearsay.harness.report.messages import NO_MESSAGES, Messages, derived_messages, nearest
 from hearsay.harness.report.page import render
 from hearsay.harness.report.routes import routes_from_attempts, routes_from_traces, writes_of
-from hearsay.harness.report.simulated_messages import overhear
+from hearsay.harness.report.simulated_messages import capture
 from hearsay.harness.report.wording import visible
 from hearsay.harness.run.client_log import Attempt, by_operation, read_attempts
 from hearsay.harness.run.options import shown
@@ -29,7 +29,7 @@ from hearsay.histories.cluster.event import Note
 MOMENTS_MAX: Final = 8
 """The report shows the messages around at most this many moments."""
 
-OVERHEARD: Final = (
+CAPTURED: Final = (
     "Messages that were sent within two seconds of a violation, or of a fault if there was none."
 )
 
@@ -154,10 +154,10 @@ def communication(run: RunDirectory, analysis: Analysis) -> Communication:
     broken = dict.fromkeys([*(each.at for each in known), *(each.began for each in known)])
     near = list(broken or dict.fromkeys(fault.began for fault in history.faults))[:MOMENTS_MAX]
     if analysis.record.world is not None:
-        again, overheard = overhear(read_plan(run), near)
+        again, captured = capture(read_plan(run), near)
         if again.history() == history:
-            messages = nearest(overheard.arrows(), near, OVERHEARD)
-            attempts = by_operation(history, overheard.attempts)
+            messages = nearest(captured.arrows(), near, CAPTURED)
+            attempts = by_operation(history, captured.attempts)
             routes = routes_from_attempts(attempts)
             return Communication(messages=messages, routes=routes, attempts=attempts)
     if config.system is not None:  # The nodes of users' own systems write no traces.

@@ -49,7 +49,7 @@ class _Letter:
 
 
 @dataclass(slots=True)
-class Overheard:
+class CapturedMessages:
     """The messages that were sent near ``moments``, and all requests of clients in the run."""
 
     moments: Sequence[int]
@@ -81,18 +81,18 @@ class Overheard:
         return [_arrow(letter) for letter in self._letters]
 
 
-class _OverheardNetwork(SimulatedNetwork):
-    """A simulated network that also tells ``overheard`` which messages are sent and arrive."""
+class _CapturingNetwork(SimulatedNetwork):
+    """A simulated network that also tells ``captured`` which messages are sent and arrive."""
 
     def __init__(
         self,
         *args: Any,
-        overheard: Overheard,
+        captured: CapturedMessages,
         to_node: Callable[[Any], Deliver],
         to_clients: Deliver,
         **options: Any,
     ) -> None:
-        self._overheard = overheard
+        self._captured = captured
         super().__init__(
             *args,
             to_node=lambda node: self._listening(to_node(node)),
@@ -101,22 +101,22 @@ class _OverheardNetwork(SimulatedNetwork):
         )
 
     def send(self, message: Message) -> None:
-        self._overheard.sent(message, self._scheduler.now)
+        self._captured.sent(message, self._scheduler.now)
         super().send(message)
 
     def _listening(self, deliver: Deliver) -> Deliver:
         def arrive(message: Message) -> None:
-            self._overheard.arrived(message, self._scheduler.now)
+            self._captured.arrived(message, self._scheduler.now)
             deliver(message)
 
         return arrive
 
 
-def overhear(plan: Plan, moments: Sequence[int]) -> tuple[Simulated, Overheard]:
+def capture(plan: Plan, moments: Sequence[int]) -> tuple[Simulated, CapturedMessages]:
     """Simulate ``plan`` and record its messages; that does not change the run."""
-    overheard = Overheard(moments)
-    network = partial(_OverheardNetwork, overheard=overheard)
-    return simulate(plan, make_network=network), overheard
+    captured = CapturedMessages(moments)
+    network = partial(_CapturingNetwork, captured=captured)
+    return simulate(plan, make_network=network), captured
 
 
 def _arrow(letter: _Letter) -> Arrow:

@@ -143,8 +143,8 @@ class Follower:
             case Invoked():
                 pass
             case Completed(outcome=outcome):
-                answers, troubled = self._seconds[-1]
-                self._seconds[-1] = answers + isinstance(outcome, Ok), troubled
+                answers, has_fault = self._seconds[-1]
+                self._seconds[-1] = answers + isinstance(outcome, Ok), has_fault
                 self._ok += isinstance(outcome, Ok)
                 self._failed += isinstance(outcome, Failed)
                 self._unknown += isinstance(outcome, Indeterminate)

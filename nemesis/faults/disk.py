@@ -101,7 +101,7 @@ class TearLog(DiskFault, frozen=True, tag="tear-log"):
         return await system.tear_log(node)
 
 
-class DiskTrouble(NodeFault, frozen=True):
+class DiskConditionFault(NodeFault, frozen=True):
     """The base of faults that impose a condition on the target's disks.
 
     They are undone by lifting the condition, and by restarting the process if it has ended.
@@ -128,7 +128,7 @@ class DiskTrouble(NodeFault, frozen=True):
         return together((Evidence(f"repaired the disk of {', '.join(nodes)}", met.effect), met))
 
 
-class FillDisk(DiskTrouble, frozen=True, tag="fill-disk"):
+class FillDisk(DiskConditionFault, frozen=True, tag="fill-disk"):
     """A fault that leaves no room on the target's disks."""
 
     needs = (Fillable, Killable)
@@ -140,7 +140,7 @@ class FillDisk(DiskTrouble, frozen=True, tag="fill-disk"):
         return machine.Full()
 
 
-class SlowDisk(DiskTrouble, frozen=True, tag="slow-disk"):
+class SlowDisk(DiskConditionFault, frozen=True, tag="slow-disk"):
     """A fault that makes every sync of the target take longer."""
 
     latency_ns: Nanos
@@ -162,7 +162,7 @@ class SlowDisk(DiskTrouble, frozen=True, tag="slow-disk"):
         return f"{self.latency_ns / 1e6:g} ms"
 
 
-class ReadOnlyDisk(DiskTrouble, frozen=True, tag="read-only-disk"):
+class ReadOnlyDisk(DiskConditionFault, frozen=True, tag="read-only-disk"):
     """A fault that makes the target's next write fail, so that the node stops."""
 
     silences = True
@@ -174,7 +174,7 @@ class ReadOnlyDisk(DiskTrouble, frozen=True, tag="read-only-disk"):
         return machine.ReadOnly()
 
 
-class FailSync(DiskTrouble, frozen=True, tag="fail-sync"):
+class FailSync(DiskConditionFault, frozen=True, tag="fail-sync"):
     """A fault that makes the target's next sync fail, so that the node stops."""
 
     silences = True

@@ -72,7 +72,7 @@ class ChildProcess:
         self._hearing: asyncio.Task[None] | None = None
         self._told = 0
         self._answers: dict[int, asyncio.Future[dict[str, Any]]] = {}
-        self._stopped: tuple[tree.Member, ...] = ()
+        self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and all that it had started."""
 
     @property

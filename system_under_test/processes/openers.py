@@ -41,7 +41,7 @@ class Openers:
     def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
         """Remember ``roots``, which returns the first process of each node that runs."""
         self._roots = roots
-        self._known: dict[tree.Member, str] = {}
+        self._known: dict[tree.TreeProcess, str] = {}
 
     def __call__(self, accepted: socket.socket) -> str | None:
         """Return the node that opened a connection on loopback; ``None`` if it is none of them.

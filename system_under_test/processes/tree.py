@@ -27,7 +27,7 @@ _STOPPED: Final = _ENDED | frozenset("Tt")
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class TreeProcess:
     """One process of a tree.
 
     ``started``, in clock ticks since the machine booted, distinguishes it from a later process with
@@ -45,7 +45,7 @@ class _Stat:
     started: int
 
 
-def living(root: int) -> tuple[Member, ...]:
+def living(root: int) -> tuple[TreeProcess, ...]:
     """Return process ``root`` and its descendants, parents first, without those that have ended."""
     stats = {int(path.name): _stat(path) for path in PROC.iterdir() if path.name.isdecimal()}
     children: dict[int, list[int]] = {}
@@ -56,10 +56,12 @@ def living(root: int) -> tuple[Member, ...]:
     found = [] if first is None or first.state in _ENDED else [root]
     for pid in found:  # The list grows during the loop.
         found += children.get(pid, ())
-    return tuple(Member(pid, stat.started) for pid in found if (stat := stats[pid]) is not None)
+    return tuple(
+        TreeProcess(pid, stat.started) for pid in found if (stat := stats[pid]) is not None
+    )
 
 
-def stop(root: int) -> tuple[Member, ...]:
+def stop(root: int) -> tuple[TreeProcess, ...]:
     """Stop ``root`` and its descendants (SIGSTOP); return them when no thread of theirs runs.
 
     A process that is started meanwhile is not missed: the function looks again until all processes
@@ -68,7 +70,7 @@ def stop(root: int) -> tuple[Member, ...]:
     Raises:
         ProcessFailed: One of them does not stop, or is not ours to stop.
     """
-    running: list[Member] = []
+    running: list[TreeProcess] = []
     for _ in range(LOOKS_MAX):
         members = living(root)
         running = [member for member in members if not _has_stopped(member.pid)]
@@ -92,7 +94,7 @@ def kill(root: int) -> None:
     end(members)
 
 
-def end(members: Iterable[Member]) -> None:
+def end(members: Iterable[TreeProcess]) -> None:
     """Kill these processes (SIGKILL); return when none of them is left. Raise as ``kill`` does."""
     left = list(members)
     for _ in range(LOOKS_MAX):
@@ -104,7 +106,7 @@ def end(members: Iterable[Member]) -> None:
     raise ProcessFailed(f"{_named(left)} survived SIGKILL")
 
 
-def send(members: Iterable[Member], number: signal.Signals) -> None:
+def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
     """Send a signal to those of ``members`` that still live.
 
     Raises:
@@ -121,7 +123,7 @@ def send(members: Iterable[Member], number: signal.Signals) -> None:
                 ) from error
 
 
-def lives(member: Member) -> bool:
+def lives(member: TreeProcess) -> bool:
     """Return whether the process has not ended."""
     stat = _stat(PROC / str(member.pid))
     return stat is not None and stat.started == member.started and stat.state not in _ENDED
@@ -149,7 +151,7 @@ def _stat(path: Path) -> _Stat | None:
     return _Stat(parent=int(fields[1]), state=fields[0], started=int(fields[19]))
 
 
-def _named(members: Iterable[Member]) -> str:
+def _named(members: Iterable[TreeProcess]) -> str:
     """Name processes for a message: "process 4711 (postgres)"."""
     names = []
     for member in members:

@@ -20,7 +20,7 @@ from hearsay.checker.transactions.polygraph.execution_kernels import (
     COMMITS,
     DONE,
     LINKS,
-    Plan,
+    Executable,
     State,
 )
 from hearsay.checker.transactions.polygraph.problem import Polygraph
@@ -74,7 +74,7 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
     return False
 
 
-def _turned(plan: Plan, state: State, blocked: Int64s) -> list[tuple[int, int]]:
+def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, int]]:
     """Return, per blocked node, the node that came too early and the node that must precede it.
 
     The pairs that are closest in rank come first.
@@ -87,7 +87,7 @@ def _turned(plan: Plan, state: State, blocked: Int64s) -> list[tuple[int, int]]:
     return list(zip(early[latest].tolist(), late[latest].tolist(), strict=True))
 
 
-def _learn(plan: Plan, state: State, before: int, after: int) -> None:
+def _learn(plan: Executable, state: State, before: int, after: int) -> None:
     """Note that one node comes before another one, which is not executed."""
     number = state.count[LINKS]
     state.link[number] = before, after
@@ -98,7 +98,7 @@ def _learn(plan: Plan, state: State, before: int, after: int) -> None:
     state.ready[plan.rank[after]] = 0
 
 
-def _plan(polygraph: Polygraph, src: Int32s, dst: Int32s, run: Any) -> Plan:
+def _plan(polygraph: Polygraph, src: Int32s, dst: Int32s, run: Any) -> Executable:
     accesses, nodes = polygraph.accesses, polygraph.nodes
     after, before = adjacency(nodes, src, run), adjacency(nodes, dst, run)
     txn_of = np.full(nodes, -1, dtype=np.int32)
@@ -112,7 +112,7 @@ def _plan(polygraph: Polygraph, src: Int32s, dst: Int32s, run: Any) -> Plan:
     read, written = accesses.key[accesses.read], accesses.key[accesses.write]
     touching = [np.diff(accesses.read_from), np.diff(accesses.write_from)]
     by_txn = stable_order(np.repeat(np.tile(np.arange(accesses.txns), 2), np.concatenate(touching)))
-    return Plan(
+    return Executable(
         after_from=after.start,
         after=dst[after.order],
         before_from=before.start,
@@ -136,7 +136,7 @@ def _plan(polygraph: Polygraph, src: Int32s, dst: Int32s, run: Any) -> Plan:
     )
 
 
-def _beginning(polygraph: Polygraph, plan: Plan, dst: Int32s) -> State:
+def _beginning(polygraph: Polygraph, plan: Executable, dst: Int32s) -> State:
     nodes, entries = polygraph.nodes, len(plan.key)
     keys, links = int(plan.key.max(initial=-1)) + 1, 4 * nodes
     degree = np.bincount(dst, minlength=nodes)

@@ -24,7 +24,7 @@ LINKS: Final = 3
 """The places of ``State.count``."""
 
 
-class Plan(NamedTuple):
+class Executable(NamedTuple):
     """The transactions to execute; names are as in ``problem.Polygraph`` and ``problem.Accesses``.
 
     Attributes:
@@ -95,7 +95,7 @@ class State(NamedTuple):
     next_before: Array
 
 
-def advance(plan: Plan, state: State) -> Any:
+def advance(plan: Executable, state: State) -> Any:
     """Execute nodes until one is blocked; return it, or -1 if no node is ready any more.
 
     A node is ready once all nodes before it were executed; the lowest rank goes first. It is
@@ -165,7 +165,7 @@ def advance(plan: Plan, state: State) -> Any:
 
 
 def circle(
-    plan: Plan, state: State, u: int, most: int, asker: Array, queue: Array, found: Array
+    plan: Executable, state: State, u: int, most: int, asker: Array, queue: Array, found: Array
 ) -> Any:
     """Find out whether a blocked node waits for itself.
 
@@ -218,7 +218,7 @@ def circle(
 
 
 def comes_before(
-    plan: Plan, state: State, early: int, late: int, asker: Array, queue: Array
+    plan: Executable, state: State, early: int, late: int, asker: Array, queue: Array
 ) -> Any:
     """Return whether ``early``, which was executed, must come before ``late`` by what is known."""
     queue[0] = late
@@ -246,7 +246,7 @@ def comes_before(
     return result
 
 
-def last_reader(plan: Plan, state: State, u: int) -> Any:
+def last_reader(plan: Executable, state: State, u: int) -> Any:
     """Return the highest rank of a transaction that a blocked node waits for."""
     e = state.current[state.obstacle[u]]
     highest = 0
@@ -257,7 +257,7 @@ def last_reader(plan: Plan, state: State, u: int) -> Any:
     return highest
 
 
-def undo(plan: Plan, state: State, last: int) -> None:
+def undo(plan: Executable, state: State, last: int) -> None:
     """Undo the executed nodes, back to and including ``last``."""
     count = state.count
     u = -1

@@ -26,9 +26,9 @@ from hearsay.harness.cli.inspecting.target import history_file
 from hearsay.harness.cli.terminal import Terminal, print_error, print_json
 from hearsay.harness.cli.waiting import waiting
 from hearsay.harness.cli.words import COLOURS, explanation_lines
-from hearsay.harness.collecting import uncollected
 from hearsay.harness.errors import BadInput, ReportError
 from hearsay.harness.exit_codes import ExitCode, of_verdict
+from hearsay.harness.garbage_collection import uncollected
 from hearsay.harness.judging.judge import checks_of_journal, judge
 from hearsay.harness.judging.question import NOTHING_ASKED, Asked, Question, question_of
 from hearsay.harness.limits import not_one_of

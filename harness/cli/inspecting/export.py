@@ -9,7 +9,7 @@ from typing import Final, TextIO, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
-from hearsay.harness.cli.inspecting.source import Source, read_source
+from hearsay.harness.cli.inspecting.source import LoadedHistory, read_source
 from hearsay.harness.cli.inspecting.target import history_file
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
@@ -31,7 +31,7 @@ STANDARD_OUTPUT: Final = "-"
 
 Write: TypeAlias = Callable[[TextIO, Path], None]
 """A function that writes an export to an open text file or, for binary formats, to its path."""
-Prepare: TypeAlias = Callable[[Source], Write]
+Prepare: TypeAlias = Callable[[LoadedHistory], Write]
 """A function that converts a source, raising any error before a file is created."""
 
 
@@ -59,29 +59,29 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
     return ExitCode.VALID
 
 
-def _text(make: Callable[[Source], Iterable[str]], end: str = "\n") -> Prepare:
+def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Prepare:
     """Return how to prepare a text format, whose pieces ``make`` yields; ``end`` follows each."""
 
-    def prepare(source: Source) -> Write:
+    def prepare(source: LoadedHistory) -> Write:
         pieces = make(source)
         return lambda file, _: file.writelines(f"{piece}{end}" for piece in pieces)
 
     return prepare
 
 
-def _perfetto(source: Source) -> Iterable[str]:
+def _perfetto(source: LoadedHistory) -> Iterable[str]:
     return perfetto(source.history, source.traces)
 
 
-def _csv(source: Source) -> Write:
+def _csv(source: LoadedHistory) -> Write:
     return lambda file, _: write_csv(source.history, file)
 
 
-def _parquet(source: Source) -> Write:
+def _parquet(source: LoadedHistory) -> Write:
     return lambda _, path: write_parquet(source.history, path)
 
 
-def _dot(source: Source) -> Iterable[str]:
+def _dot(source: LoadedHistory) -> Iterable[str]:
     if source.run is None or not source.run.verdict.exists():
         raise BadInput(
             f"--to dot: draws the evidence of a verdict, and {source.name} has no verdict"
@@ -92,7 +92,7 @@ def _dot(source: Source) -> Iterable[str]:
     return dot(source.history, verdict.anomalies)
 
 
-def _shiviz(source: Source) -> Iterable[str]:
+def _shiviz(source: LoadedHistory) -> Iterable[str]:
     if source.run is None:
         raise BadInput(
             f"--to shiviz: shows messages between nodes, so it needs a run; {source.name} is a file"
@@ -101,7 +101,7 @@ def _shiviz(source: Source) -> Iterable[str]:
     return shiviz(communication(source.run, analysis).messages.arrows, analysis.traces)
 
 
-def _edn(source: Source) -> Iterable[str]:
+def _edn(source: LoadedHistory) -> Iterable[str]:
     return jepsen_edn(source.history)
 
 

@@ -18,7 +18,7 @@ from hearsay.histories.pairing import history_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Source:
+class LoadedHistory:
     """A history and its origin; a plain file has no ``run`` and no ``traces``."""
 
     name: str
@@ -27,7 +27,7 @@ class Source:
     traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
 
 
-def read_source(target: str, store: Path, *, with_traces: bool = False) -> Source:
+def read_source(target: str, store: Path, *, with_traces: bool = False) -> LoadedHistory:
     """Read ``target``: a history file if there is one of that name, else a run.
 
     Raises:
@@ -35,9 +35,9 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Sourc
         HistoryError: The file, the journal or a trace is malformed.
     """
     if (path := history_file(target, store)) is not None:
-        return Source(name=path.stem, history=read_history(path, AnyForm()).history)
+        return LoadedHistory(name=path.stem, history=read_history(path, AnyForm()).history)
     run = RunStore(store).find(target)
-    return Source(
+    return LoadedHistory(
         name=run.path.name,
         history=history_of(read_journal(run.journal)),
         run=run,

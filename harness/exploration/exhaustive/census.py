@@ -13,7 +13,7 @@ from typing import NamedTuple
 from hearsay.harness.exploration.exhaustive.rest import Log, Number, Report, Rest
 
 
-class Member(NamedTuple):
+class CensusNode(NamedTuple):
     """A node as ``Rest`` describes it, and what the leader of each term has heard of it."""
 
     term: int = 0
@@ -24,7 +24,7 @@ class Member(NamedTuple):
     heard: tuple[tuple[int, Report], ...] = ()
 
 
-def rests_of(members: Sequence[Member], group: Sequence[Number]) -> tuple[Rest, ...]:
+def rests_of(members: Sequence[CensusNode], group: Sequence[Number]) -> tuple[Rest, ...]:
     """Return the state of each node of ``group``, with these nodes renamed to n0, n1 ..."""
     order = _order(members, group)
     rests = []
@@ -36,12 +36,12 @@ def rests_of(members: Sequence[Member], group: Sequence[Number]) -> tuple[Rest, 
 
 
 def with_rests(
-    members: Sequence[Member], group: Sequence[Number], rests: Sequence[Rest]
-) -> list[Member]:
+    members: Sequence[CensusNode], group: Sequence[Number], rests: Sequence[Rest]
+) -> list[CensusNode]:
     """Return ``members`` with the states of the nodes in ``group`` replaced by ``rests``."""
     after = list(members)
     for node, rest in zip(group, rests, strict=True):
-        after[node] = Member(*rest[:5], after[node].heard)
+        after[node] = CensusNode(*rest[:5], after[node].heard)
     replaced = {members[node].term for node in group if members[node].leads}
     leaders = [rest for rest in rests if rest.leads]
     if replaced or leaders:
@@ -55,7 +55,7 @@ def with_rests(
     return after
 
 
-def simplified(members: Sequence[Member]) -> list[Member]:
+def simplified(members: Sequence[CensusNode]) -> list[CensusNode]:
     """Drop the parts of the state that can no longer affect anything.
 
     1. A candidate that can no longer get enough votes counts as a follower.
@@ -81,7 +81,7 @@ def simplified(members: Sequence[Member]) -> list[Member]:
     ]
 
 
-def _may_win(candidate: Member, members: Sequence[Member]) -> bool:
+def _may_win(candidate: CensusNode, members: Sequence[CensusNode]) -> bool:
     free = [
         other.term < candidate.term or (other.term == candidate.term and not other.voted)
         for other in members
@@ -89,6 +89,6 @@ def _may_win(candidate: Member, members: Sequence[Member]) -> bool:
     return sum(free) >= len(members) // 2
 
 
-def _order(members: Sequence[Member], group: Sequence[Number]) -> list[Number]:
+def _order(members: Sequence[CensusNode], group: Sequence[Number]) -> list[Number]:
     """Return all nodes, those of ``group`` first."""
     return [*group, *(node for node in range(len(members)) if node not in group)]

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from itertools import combinations
 
 from hearsay.checker.raft.findings import Invariant
-from hearsay.harness.exploration.exhaustive.census import Member
+from hearsay.harness.exploration.exhaustive.census import CensusNode
 from hearsay.harness.exploration.exhaustive.rest import Log
 
 
-def broken_invariant(members: Sequence[Member], committed: Log) -> str:
+def broken_invariant(members: Sequence[CensusNode], committed: Log) -> str:
     """Return the name of an invariant that does not hold, or "".
 
     ``committed`` is the longest log that was ever committed.

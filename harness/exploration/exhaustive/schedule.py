@@ -15,7 +15,7 @@ from typing import Final, assert_never
 
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exploration.directed import JudgedWorld, findings
-from hearsay.harness.exploration.exhaustive.census import Member
+from hearsay.harness.exploration.exhaustive.census import CensusNode
 from hearsay.harness.exploration.exhaustive.conversation import Conversation, Opening
 from hearsay.harness.exploration.exhaustive.invariants import broken_invariant
 from hearsay.harness.exploration.exhaustive.participant import CONFIG, MOMENT, PATIENCE, SILENCE
@@ -199,7 +199,9 @@ class Stage(JudgedWorld):
         for actor in self.actors.values():
             status = None if actor.host is None else actor.host.node.status
             leads = status is not None and status.role == Role.LEADER.value
-            members.append(Member(actor.disk.hard.term, leads=leads, log=log_of(actor.disk.log)))
+            members.append(
+                CensusNode(actor.disk.hard.term, leads=leads, log=log_of(actor.disk.log))
+            )
         broken = broken_invariant(members, ())
         if broken:
             self._broken[broken] = None

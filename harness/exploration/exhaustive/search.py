@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeAlias
 from hearsay.checker.raft.findings import Invariant
 from hearsay.harness.exploration.directed import LINEARIZABILITY
 from hearsay.harness.exploration.exhaustive.census import (
-    Member,
+    CensusNode,
     rests_of,
     simplified,
     with_rests,
@@ -56,7 +56,7 @@ class Step(NamedTuple):
     """The result of a conversation; ``broken`` names the rule that it breaks, or is ""."""
 
     conversation: Conversation
-    members: Sequence[Member]
+    members: Sequence[CensusNode]
     committed: Log
     broken: str
 
@@ -88,11 +88,11 @@ class Search:
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
         self._kind = Kind.of(scope.nodes, scope.mutant)
-        self._numbers: dict[Member | Log, int] = {}
-        self._members: dict[int, Member] = {}
+        self._numbers: dict[CensusNode | Log, int] = {}
+        self._members: dict[int, CensusNode] = {}
         self._logs: dict[int, Log] = {}
         self._endings: dict[tuple[Opening, tuple[Rest, ...]], dict[Ending, Conversation]] = {}
-        self._start = (Member(),) * scope.nodes
+        self._start = (CensusNode(),) * scope.nodes
         self.before: dict[State, State | None] = {self.state_of(self._start, ()): None}
 
     def run(self, is_over: Callable[[int], bool], tell: Callable[[Explored], None]) -> Explored:
@@ -123,7 +123,7 @@ class Search:
             tell(self._explored(steps))
         return replace(self._explored(steps - 1), complete=True)
 
-    def state_of(self, members: Sequence[Member], committed: Log) -> State:
+    def state_of(self, members: Sequence[CensusNode], committed: Log) -> State:
         """Return the state, which is the same for all clusters that differ in nothing relevant."""
         numbers = []
         for member in simplified(members):
@@ -134,10 +134,10 @@ class Search:
         self._logs[last] = committed
         return (*sorted(numbers), last)
 
-    def _number(self, value: Member | Log) -> int:
+    def _number(self, value: CensusNode | Log) -> int:
         return self._numbers.setdefault(value, len(self._numbers))
 
-    def _cluster(self, state: State) -> tuple[list[Member], Log]:
+    def _cluster(self, state: State) -> tuple[list[CensusNode], Log]:
         return [self._members[number] for number in state[:-1]], self._logs[state[-1]]
 
     def _explored(self, steps: int) -> Explored:
@@ -154,7 +154,7 @@ class Search:
         while at is not None:
             way.append((at, ""))
             at = self.before[at]
-        members: Sequence[Member] = self._start
+        members: Sequence[CensusNode] = self._start
         committed: Log = ()
         schedule = []
         for wanted in way[-2::-1]:
@@ -169,7 +169,7 @@ class Search:
 
     # --- steps -----------------------------------------------------------------
 
-    def _steps(self, members: Sequence[Member], committed: Log) -> Iterator[Step]:
+    def _steps(self, members: Sequence[CensusNode], committed: Log) -> Iterator[Step]:
         """Yield every step that the cluster can take in one conversation.
 
         If several groups have members in identical states, only one group is tried.
@@ -190,7 +190,7 @@ class Search:
                 yield Step(replace(way, members=group), after, longest or committed, broken)
 
     def _groups(
-        self, members: Sequence[Member], committed: Log
+        self, members: Sequence[CensusNode], committed: Log
     ) -> Iterator[tuple[Opening, tuple[Number, ...]]]:
         """Yield each possible opening with each group of nodes that can take part.
 
@@ -219,7 +219,7 @@ class Search:
                 yield from ((Opening.READ, group) for group in majorities)
 
     def _endings_of(
-        self, members: Sequence[Member], group: Sequence[Number], opening: Opening
+        self, members: Sequence[CensusNode], group: Sequence[Number], opening: Opening
     ) -> dict[Ending, Conversation]:
         rests = rests_of(members, group)
         found = self._endings.get((opening, rests))

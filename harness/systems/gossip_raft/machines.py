@@ -16,7 +16,7 @@ from hearsay.system_under_test.machine import ClockCondition, DiskCondition
 from hearsay.system_under_test.names import NodeId
 
 
-class Troubled:
+class MachineFaults:
     """A base class that implements ``Skewable``, ``DiskFaulty``, ``Powered``, ``Damageable`` and
     ``Crashable``.
 

@@ -19,7 +19,7 @@ from hearsay.harness.systems.base import DeathWatch, all_of
 from hearsay.harness.systems.certificates import make_security
 from hearsay.harness.systems.gossip_raft.calls import ExchangeCalls
 from hearsay.harness.systems.gossip_raft.client import SessionClient
-from hearsay.harness.systems.gossip_raft.machines import Troubled
+from hearsay.harness.systems.gossip_raft.machines import MachineFaults
 from hearsay.harness.systems.links import Proxied
 from hearsay.harness.wall_clock import deadline_after, pause
 from hearsay.histories.cluster.event import Wait
@@ -54,7 +54,7 @@ ADMINISTRATION_TIMEOUT_S: Final = 5.0
 READMISSION_TIMEOUT_S: Final = 15.0
 
 
-class LiveSystem(Proxied, Troubled):
+class LiveSystem(Proxied, MachineFaults):
     """A gossip-Raft cluster of processes on loopback; it supports every fault of ``control``.
 
     Use it as an asynchronous context: entering waits until every node serves, and leaving waits

@@ -34,7 +34,7 @@ HARNESS: Final = "hearsay"
 """The sender of the first messages."""
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
+class NodeLaunch(msgspec.Struct, frozen=True, kw_only=True):
     """How to run a node.
 
     Attributes:
@@ -92,7 +92,7 @@ class Way:
 class Host:
     """A running node, and its connections to other nodes, services and clients."""
 
-    def __init__(self, plan: Plan, process: asyncio.subprocess.Process) -> None:
+    def __init__(self, plan: NodeLaunch, process: asyncio.subprocess.Process) -> None:
         self._plan = plan
         self._process = process
         self._ways = {name: Way(address, self.hear) for name, address in plan.ways.items()}
@@ -155,7 +155,7 @@ def pass_on(line: bytes, writer: asyncio.StreamWriter) -> None:
         writer.write(line)
 
 
-async def run(plan: Plan) -> int:
+async def run(plan: NodeLaunch) -> int:
     """Run the node until it ends, and return its exit code."""
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
@@ -178,7 +178,7 @@ async def run(plan: Plan) -> int:
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--plan", required=True)
-    plan = msgspec.json.decode(parser.parse_args().plan, type=Plan)
+    plan = msgspec.json.decode(parser.parse_args().plan, type=NodeLaunch)
     try:
         sys.exit(asyncio.run(run(plan)))
     except (OSError, NodeFailed) as error:

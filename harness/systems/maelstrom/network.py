@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from hearsay.harness.systems.maelstrom.host import Plan
+from hearsay.harness.systems.maelstrom.host import NodeLaunch
 from hearsay.harness.systems.maelstrom.services import MALFORMED, all_services, error
 from hearsay.harness.systems.own.interface.node import LOOPBACK, Node
 
@@ -51,7 +51,7 @@ class MaelstromNetwork:
             others = {name: [other for other in names if other != name] for name in names}
             greetings.append({"type": "topology", "topology": others})
         host, port = self._server.server_address[:2]
-        plan = Plan(
+        plan = NodeLaunch(
             name=node.name,
             listen=f"{LOOPBACK}:{node.port()}",
             program=program,

@@ -14,7 +14,10 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Trouble, conditions_of
+from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
+    NodeSideFaults,
+    conditions_of,
+)
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_to
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.names import NodeId
@@ -53,11 +56,11 @@ async def _serve(arguments: argparse.Namespace) -> ExitCode:
     fields = {"node": node, "pid": os.getpid(), "seed": seed, "bug": arguments.bug}
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
-    trouble = None if arguments.faults is None else Trouble(arguments.faults)
+    faults = None if arguments.faults is None else NodeSideFaults(arguments.faults)
     server = NodeServer(
-        configuration, node, directory, rng, mutant, rebuild=arguments.rebuild, trouble=trouble
+        configuration, node, directory, rng, mutant, rebuild=arguments.rebuild, faults=faults
     )
-    told = None if trouble is None else asyncio.create_task(trouble.listen())
+    told = None if faults is None else asyncio.create_task(faults.listen())
 
     def stop() -> None:
         log.info("received a signal to stop")

@@ -28,7 +28,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import Configur
 from hearsay.system_under_test.gossip_raft.runtime.disk.recorder import TraceRecorder
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
-from hearsay.system_under_test.gossip_raft.runtime.faults.commands import Trouble
+from hearsay.system_under_test.gossip_raft.runtime.faults.commands import NodeSideFaults
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.events_log import LoggedRecorder
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.probes import Probes
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
@@ -54,7 +54,7 @@ class NodeServer:
     """Runs ``node`` on ``directory`` until it is asked to stop or breaks down.
 
     ``mutant`` makes it a wrong variant from the bug zoo. ``rebuild`` allows the directory to be
-    empty or damaged: then the node starts empty, and fetches its data from the others. ``trouble``
+    empty or damaged: then the node starts empty, and fetches its data from the others. ``faults``
     holds the faults of the node's clock, files and ports; the trace is still written with the right
     time.
     """
@@ -68,7 +68,7 @@ class NodeServer:
         mutant: Mutant | None = None,
         *,
         rebuild: bool = False,
-        trouble: Trouble | None = None,
+        faults: NodeSideFaults | None = None,
     ) -> None:
         """Prepare the node without starting it.
 
@@ -86,7 +86,7 @@ class NodeServer:
         self._incarnation = 0
         self._arrived: list[Message] = []
         self._ended: asyncio.Future[ExitCode] = asyncio.get_running_loop().create_future()
-        self._clock = MonotonicClock() if trouble is None else trouble.clock
+        self._clock = MonotonicClock() if faults is None else faults.clock
         self._network = GrpcNetwork(
             node, peers, Codec(configuration.cluster), config.request_timeout_ns, security
         )
@@ -100,7 +100,7 @@ class NodeServer:
             # This exceeds every earlier incarnation: those counted up from 0 or from an earlier
             # time.
             rebuild_as=Incarnation(seconds_since_1970()) if rebuild else None,
-            files=None if trouble is None else trouble.files,
+            files=None if faults is None else faults.files,
         )
 
         self._recorder = TraceRecorder(
@@ -114,9 +114,9 @@ class NodeServer:
 
         storage: Storage = self._files if mutant is None else mutant.storage(self._files)
         network, storage, recorder = self._observed(configuration, storage)
-        if trouble is not None:
-            network = trouble.failpoints.network(network)
-            storage = trouble.failpoints.storage(storage)
+        if faults is not None:
+            network = faults.failpoints.network(network)
+            storage = faults.failpoints.storage(storage)
         self._host: Final = Host(
             make_node,
             clock=self._clock,

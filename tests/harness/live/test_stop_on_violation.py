@@ -10,7 +10,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.harness.driver.driver import Phase
 from hearsay.harness.exploration.swarm import draw_plan
-from hearsay.harness.live.stop_on_violation import Sentry, monitor_for
+from hearsay.harness.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.harness.simulated.run import simulate
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
@@ -33,7 +33,7 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
     onlooker = Onlooker()
     reasons: list[str] = []
     monitor = LinearizabilityMonitor(CasRegister(), Budget())
-    sentry = Sentry(onlooker, monitor, reasons.append)
+    stopper = StopOnViolation(onlooker, monitor, reasons.append)
     one, two = ProcessId(0), ProcessId(1)
     events: list[Event] = [
         Invoked(time=Nanos(1), op=0, process=one, call=Write("x", 1)),
@@ -42,11 +42,13 @@ def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
         Completed(time=Nanos(4), op=1, process=two, outcome=Ok((None,))),
     ]
     for event in events:
-        sentry.saw(event)
+        stopper.saw(event)
     assert reasons == []
     for number in range(2, 5):
-        sentry.saw(Invoked(time=Nanos(10 * number), op=number, process=one, call=Read("x")))
-        sentry.saw(Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok((1,))))
+        stopper.saw(Invoked(time=Nanos(10 * number), op=number, process=one, call=Read("x")))
+        stopper.saw(
+            Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok((1,)))
+        )
     assert len(reasons) == 1
     assert "key x: process 1: read x -> nil" in reasons[0]
     assert len(onlooker.events) == 10
@@ -59,12 +61,12 @@ def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, st
     is_bad = isinstance(run.verdicts(Budget())["linearizable"], Invalid)
     assert is_bad == bool(stopped), "another seed is needed"
     reasons: list[str] = []
-    sentry = Sentry(
+    stopper = StopOnViolation(
         Onlooker(), monitor_for("register", workload("register").checkers()), reasons.append
     )
     seen = 0
     for event in run.events:
-        sentry.saw(event)
+        stopper.saw(event)
         seen += not reasons
     assert len(reasons) == stopped
     if stopped:

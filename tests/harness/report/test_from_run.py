@@ -11,7 +11,7 @@ from hearsay.checker.base import Budget
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.judging.analysis import Analysis, analyze
 from hearsay.harness.report import from_run
-from hearsay.harness.report.from_run import OVERHEARD, communication, store_verdict
+from hearsay.harness.report.from_run import CAPTURED, communication, store_verdict
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.simulated.files import write_run
@@ -35,7 +35,7 @@ def test_a_simulated_run_is_asked_again_for_its_messages(
     _, run, analysis = stored
     talk = communication(run, analysis)
     messages, routes = talk.messages, talk.routes
-    assert messages.remark.startswith(OVERHEARD)
+    assert messages.remark.startswith(CAPTURED)
     assert "gossip" in {arrow.kind for arrow in messages.arrows}, "which traces do not tell"
     assert any("answered" in trail for trail in routes.values())
 
@@ -61,7 +61,7 @@ def test_a_report_without_messages_is_a_report(
         raise RuntimeError("nobody listens today")
 
     store, run, analysis = stored
-    monkeypatch.setattr(from_run, "overhear", refuse)
+    monkeypatch.setattr(from_run, "capture", refuse)
     assert store_verdict(store, run, analysis).report == str(run.report)
     assert "nobody listens today" in run.report.read_text(encoding="utf-8")
 

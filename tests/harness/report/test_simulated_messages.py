@@ -7,7 +7,7 @@ import pytest
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.report.messages import CLIENTS
 from hearsay.harness.report.routes import routes_from_attempts, routes_from_traces, writes_of
-from hearsay.harness.report.simulated_messages import AROUND_NS, Overheard, overhear
+from hearsay.harness.report.simulated_messages import AROUND_NS, CapturedMessages, capture
 from hearsay.harness.run.client_log import by_operation
 from hearsay.harness.simulated.run import Simulated, simulate
 from hearsay.histories.call import Ok, Read
@@ -19,18 +19,18 @@ MOMENT = 3_000_000_000
 
 
 @pytest.fixture(scope="module")
-def heard() -> tuple[Simulated, Overheard]:
-    return overhear(PLAN, [MOMENT])
+def heard() -> tuple[Simulated, CapturedMessages]:
+    return capture(PLAN, [MOMENT])
 
 
-def test_listening_changes_nothing(heard: tuple[Simulated, Overheard]) -> None:
+def test_listening_changes_nothing(heard: tuple[Simulated, CapturedMessages]) -> None:
     alone = simulate(PLAN)
     assert heard[0].events == alone.events
     assert heard[0].traces == alone.traces
 
 
 def test_messages_near_the_moment_are_heard_and_no_others(
-    heard: tuple[Simulated, Overheard],
+    heard: tuple[Simulated, CapturedMessages],
 ) -> None:
     arrows = heard[1].arrows()
     assert {arrow.kind for arrow in arrows} >= {"client", "entries", "gossip"}
@@ -44,12 +44,12 @@ def test_messages_near_the_moment_are_heard_and_no_others(
 
 
 def test_every_pull_goes_to_the_source_that_the_node_recorded(
-    heard: tuple[Simulated, Overheard],
+    heard: tuple[Simulated, CapturedMessages],
 ) -> None:
-    simulated, overheard = heard
+    simulated, captured = heard
     pulls = [
         arrow
-        for arrow in overheard.arrows()
+        for arrow in captured.arrows()
         if arrow.kind == "entries" and arrow.text.startswith("PullEntries")
     ]
     assert pulls
@@ -64,7 +64,7 @@ def test_every_pull_goes_to_the_source_that_the_node_recorded(
 
 
 def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
-    heard: tuple[Simulated, Overheard],
+    heard: tuple[Simulated, CapturedMessages],
 ) -> None:
     history = heard[0].history()
     routes = routes_from_attempts(by_operation(history, heard[1].attempts))
@@ -73,12 +73,14 @@ def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
     assert all("answered" in routes[index] for index in answered)
 
 
-def test_traces_tell_where_a_write_was_acknowledged(heard: tuple[Simulated, Overheard]) -> None:
-    simulated, overheard = heard
+def test_traces_tell_where_a_write_was_acknowledged(
+    heard: tuple[Simulated, CapturedMessages],
+) -> None:
+    simulated, captured = heard
     history, config = simulated.history(), PLAN.config
     writes = writes_of(history, workload(config.workload))
     told = routes_from_traces(config, history, simulated.traces, writes)
-    seen = routes_from_attempts(by_operation(history, overheard.attempts))
+    seen = routes_from_attempts(by_operation(history, captured.attempts))
     assert len(told) == len(history.ops)
     for op in history.ops:
         contact = told[op.index].split()[1]

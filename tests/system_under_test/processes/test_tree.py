@@ -14,7 +14,7 @@ import pytest
 
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.tree import Member
+from hearsay.system_under_test.processes.tree import TreeProcess
 
 # A parent, a child with its own session, like PostgreSQL's, and a daemon whose parent has ended.
 FAMILY = """
@@ -54,7 +54,7 @@ def family() -> Iterator[subprocess.Popen[str]]:
             tree.end(members)
 
 
-def states(members: tuple[Member, ...]) -> set[str]:
+def states(members: tuple[TreeProcess, ...]) -> set[str]:
     found = set()
     for member in members:
         stat = Path(f"/proc/{member.pid}/stat").read_text(encoding="utf-8")
@@ -87,7 +87,9 @@ def test_a_process_that_has_ended_has_no_tree_and_its_number_is_not_signalled() 
         tree.kill(parent.pid)
         assert tree.living(parent.pid) == ()
         assert tree.stop(parent.pid) == ()
-    tree.send([Member(os.getpid(), started=0)], signal.SIGKILL)  # As if the number were reused.
+    tree.send(
+        [TreeProcess(os.getpid(), started=0)], signal.SIGKILL
+    )  # As if the number were reused.
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may signal everybody")

@@ -31,7 +31,7 @@ _NEITHER: Final = 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Told:
+class Precomputed:
     """The effect of the operations of each kind, in terms of state numbers.
 
     Attributes:
@@ -49,7 +49,7 @@ class Told:
     part: Int32s | None
 
 
-def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Told | None:
+def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
     """Return what ops do, given one of each kind; None if only the model can tell.
 
     ``apart`` says whether the elements of a set may be judged as objects of their own.
@@ -61,7 +61,7 @@ def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Told | No
     return None
 
 
-def _of_texts(examples: Sequence[Op], model: Text) -> Told:
+def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
     pieces: dict[str, list[int]] = {}
     for kind, op in enumerate(examples):
         if isinstance(op.call, Append) and op.call.element:
@@ -94,7 +94,7 @@ def _of_texts(examples: Sequence[Op], model: Text) -> Told:
     keys, values = np.array(steps, dtype=np.int64).reshape(-1, 2).T.copy()
     initial = numbers.get(model.initial, lost)
     known = KnownSteps(keys, values, lost)
-    return Told(initial=initial, states=texts, pairs=pairs, steps=known, part=None)
+    return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known, part=None)
 
 
 def _read(op: Op) -> str | None:
@@ -109,7 +109,7 @@ def _found(answer: Value) -> int:
     return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
 
 
-def _of_elements(examples: Sequence[Op]) -> Told:
+def _of_elements(examples: Sequence[Op]) -> Precomputed:
     numbers: dict[Hashable, int] = {}
     part, pairs = [], []
     for op in examples:
@@ -122,7 +122,7 @@ def _of_elements(examples: Sequence[Op]) -> Told:
             pairs.append((found, ANY if isinstance(op.call, Contains) else _ABSENT))
         part.append(numbers.setdefault(identity(op.call.element), len(numbers)))
     none = np.zeros(0, dtype=np.int64)
-    return Told(
+    return Precomputed(
         initial=_ABSENT,
         states=(),
         pairs=pairs,

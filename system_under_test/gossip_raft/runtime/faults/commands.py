@@ -1,8 +1,8 @@
 """Commands that make a running node suffer faults; only the process that started it can send them.
 
 A node that is started with ``--faults`` reads them on its standard input, so no port or file exists
-that anybody else could use. Without ``--faults`` nothing is read. Each line is a ``Told``; the node
-answers with a ``Done`` on standard output when the command has taken effect.
+that anybody else could use. Without ``--faults`` nothing is read. Each line is a
+``NumberedCommand``; the node answers with a ``Done`` on standard output when it has taken effect.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Look(Struct, frozen=True, tag_field="do", tag="look"):
 Command: TypeAlias = Impose | Lift | HealClock | LosePower | CrashAt | LetLive | Look
 
 
-class Told(Struct, frozen=True):
+class NumberedCommand(Struct, frozen=True):
     number: int
     command: Command
 
@@ -78,7 +78,7 @@ class Done(Struct, frozen=True):
     hindered: int
 
 
-class Trouble:
+class NodeSideFaults:
     """A clock, files and failpoints that obey the commands from standard input."""
 
     def __init__(self, conditions: Iterable[MachineCondition]) -> None:
@@ -94,7 +94,7 @@ class Trouble:
         lines = asyncio.StreamReader()
         loop = asyncio.get_running_loop()
         await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
-        decoder = msgspec.json.Decoder(Told)
+        decoder = msgspec.json.Decoder(NumberedCommand)
         while line := await lines.readline():
             told = decoder.decode(line)
             log.warning(

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.harness.exploration.exhaustive.census import Member
+from hearsay.harness.exploration.exhaustive.census import CensusNode
 from hearsay.harness.exploration.exhaustive.invariants import agreed, broken_invariant
 from hearsay.harness.exploration.exhaustive.rest import Log, Slot
 
@@ -11,21 +11,25 @@ def log(*terms: int) -> Log:
     return tuple(Slot(term, requested=False) for term in terms)
 
 
-LEADER = Member(term=2, leads=True, log=log(1, 2))
+LEADER = CensusNode(term=2, leads=True, log=log(1, 2))
 
 
 @pytest.mark.parametrize(
     ("members", "committed", "rule"),
     [
-        ((LEADER, Member(1, log=log(1)), Member()), log(1), ""),
-        ((LEADER, Member(1, leads=True, log=log(1, 1)), Member()), (), ""),
-        ((LEADER, Member(2, leads=True, log=log(1, 2)), Member()), (), "election safety"),
-        ((LEADER, Member(2, log=(Slot(1, requested=True), *log(2))), Member()), (), "log matching"),
-        ((LEADER, Member(1, log=log(1, 1)), Member(1, log=log(1, 1))), log(1, 1), "leader"),
-        ((Member(log=log(1)), Member(), Member()), log(1), "commit rule"),
+        ((LEADER, CensusNode(1, log=log(1)), CensusNode()), log(1), ""),
+        ((LEADER, CensusNode(1, leads=True, log=log(1, 1)), CensusNode()), (), ""),
+        ((LEADER, CensusNode(2, leads=True, log=log(1, 2)), CensusNode()), (), "election safety"),
+        (
+            (LEADER, CensusNode(2, log=(Slot(1, requested=True), *log(2))), CensusNode()),
+            (),
+            "log matching",
+        ),
+        ((LEADER, CensusNode(1, log=log(1, 1)), CensusNode(1, log=log(1, 1))), log(1, 1), "leader"),
+        ((CensusNode(log=log(1)), CensusNode(), CensusNode()), log(1), "commit rule"),
     ],
 )
-def test_each_rule_is_checked(members: tuple[Member, ...], committed: Log, rule: str) -> None:
+def test_each_rule_is_checked(members: tuple[CensusNode, ...], committed: Log, rule: str) -> None:
     broken = broken_invariant(members, committed)
     assert broken.startswith(rule)
     assert bool(broken) == bool(rule)

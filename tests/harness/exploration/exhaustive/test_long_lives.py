@@ -10,7 +10,7 @@ import random
 
 import pytest
 
-from hearsay.harness.exploration.exhaustive.census import Member, with_rests
+from hearsay.harness.exploration.exhaustive.census import CensusNode, with_rests
 from hearsay.harness.exploration.exhaustive.invariants import agreed
 from hearsay.harness.exploration.exhaustive.participant import Kind, Participant
 from hearsay.harness.exploration.exhaustive.rest import Log, Rest, number_of
@@ -44,13 +44,13 @@ class Life:
         self._asked: dict[int, list[Message]] = {}
         self._spent: set[tuple[int, int]] = set()
 
-    def members(self) -> list[Member]:
+    def members(self) -> list[CensusNode]:
         rests = [node.rest() for node in self.nodes]
         rests = [
             rest._replace(stands=rest.stands and (node, rest.term) not in self._spent)
             for node, rest in enumerate(rests)
         ]
-        return with_rests([Member()] * NODES, range(NODES), rests)
+        return with_rests([CensusNode()] * NODES, range(NODES), rests)
 
     def go_on(self) -> None:
         """Let one thing happen."""
