@@ -120,6 +120,8 @@ class SetFullChecker:
                 if element.is_removed:
                     continue
                 state = _state(element)
+                if state == "lost" and not self.linearizable and _may_lag(element, history):
+                    state = "stale"
                 tally.used += state in {"stable", "stale"}
                 tally.left_out["elements without a later read"] += state == "never read"
                 if state == "lost" and _last_missed(element).invoked < history.last_reads_from:
@@ -215,6 +217,14 @@ def _state(element: _Element) -> Literal["stable", "stale", "lost", "never read"
 def _is_back(element: _Element) -> bool:
     """Return whether the element was seen during or after the last read that lacks it."""
     return element.last_seen is not None and not precedes(element.last_seen, _last_missed(element))
+
+
+def _may_lag(element: _Element, history: History) -> bool:
+    """Return whether a final read saw the element, perhaps at another node than the last read."""
+    seen = element.last_seen
+    if seen is None or not 0 < history.last_reads_from <= seen.invoked:
+        return False
+    return not seen.node or seen.node != _last_missed(element).node
 
 
 def _last_missed(element: _Element) -> Op:

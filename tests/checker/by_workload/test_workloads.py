@@ -287,6 +287,10 @@ def test_an_element_is_not_lost_if_one_of_several_concurrent_last_reads_has_it()
         ("1 at n1: read s -> [1, 2] [11, 12]", Inconclusive),
         ("1 at n1: read s -> [1, 2] [15, 16]", Inconclusive),
         ("1 at n0: read s -> [1, 2] [15, 16]", Valid),
+        ("1 at n1: read s -> [1, 2] [15, 16]\n0 at n0: read s -> [2] [17, 18]", Inconclusive),
+        ("1: read s -> [1, 2] [15, 16]\n0: read s -> [2] [17, 18]", Inconclusive),
+        ("1 at n0: read s -> [1, 2] [15, 16]\n0 at n0: read s -> [2] [17, 18]", Invalid),
+        ("1 at n1: read s -> [2] [15, 16]", Invalid),
     ],
 )
 def test_a_run_is_not_valid_while_its_final_reads_disagree(later: str, expected: type) -> None:
