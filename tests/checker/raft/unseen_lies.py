@@ -40,7 +40,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a leader commits an entry early, before a majority has it": Lie(
         Persisted,
-        "Nobody knows what happened first on two nodes. A majority had the entry in that term.",
+        "Traces do not order events across nodes. A majority had the entry in that term.",
         lambda e, _: (e, Committed(e.at, e.last_index, e.last_term, e.term)),
         lambda e, here: (
             here.leads
@@ -51,7 +51,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a follower commits an entry early, before the leader does": Lie(
         Persisted,
-        "Nobody knows what happened first on two nodes. The leader did commit the entry.",
+        "Traces do not order events across nodes. The leader did commit the entry.",
         lambda e, _: (e, Committed(e.at, e.last_index, e.last_term, None)),
         lambda e, here: (
             not here.leads
@@ -97,13 +97,14 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a follower does not notice that the voters changed": Lie(
         MembershipChanged,
-        "Only candidates and leaders count voters. A node that becomes one is found.",
+        "Only candidates and leaders count voters. The error is caught if the follower becomes "
+        "either.",
         omitted,
         lambda _, here: not here.leads and not stands_later(here),
     ),
     "a node asks for pre-votes without recording it": Lie(
         RoleChanged,
-        "A pre-vote changes nothing, neither where it is asked for nor where it is given.",
+        "A pre-vote changes nothing, on either the candidate or the voter.",
         omitted,
         lambda e, _: e.role == "pre_candidate",
     ),

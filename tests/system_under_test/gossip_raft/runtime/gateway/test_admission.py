@@ -31,6 +31,7 @@ class Stalled:
     """A gateway's service whose cluster does not answer until ``go_on`` is set."""
 
     def __init__(self) -> None:
+        self.host = "127.0.0.1"
         self.go_on = asyncio.Event()
         self.entered: asyncio.Queue[object] = asyncio.Queue()
         self.raw = RawObjects(2, ('{"n":2}', '{"n":3}'))
