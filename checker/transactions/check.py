@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from hashlib import blake2b
 from typing import Final
 
 import numpy as np
@@ -138,18 +139,25 @@ def judge(
     if not judgement.ambiguous or not judgement.is_kept(models):
         return judgement
     ambiguity = ambiguity_of(columns, judgement.inferred.writes, lists=kind.lists)
-    tries_left = min(max(_STEPS_MAX // len(columns.f), _TRIES_MIN), _TRIES_MAX)
+    tries_left: float = min(max(_STEPS_MAX // len(columns.f), _TRIES_MIN), _TRIES_MAX)
     broken: list[tuple[tuple[str, ...], Decisions]] = []
+    known: dict[bytes, bool] = {}
 
     def holds(decided: Decisions) -> bool:
         nonlocal tries_left
-        if not tries_left or budget.deadline():
+        if tries_left <= 0 or budget.deadline():
             raise TimeoutError
-        tries_left -= 1
-        tried = _judged(ambiguity.resolved(decided), kind, models, budget, assumed, explains=False)
-        if not tried.is_kept(models):
-            broken.append((tried.ruled_out, decided))
-        return tried.is_kept(models)
+        # Different decisions often leave the same reads, and looking these up costs little.
+        some = ambiguity.resolved(decided)
+        parts = some.offset, some.key, some.argument, some.seen_offset, some.seen
+        digest = blake2b(b"".join(part.tobytes() for part in parts)).digest()
+        tries_left -= 0.1 if digest in known else 1
+        if digest not in known:
+            tried = _judged(some, kind, models, budget, assumed, explains=False)
+            known[digest] = tried.is_kept(models)
+            if not known[digest]:
+                broken.append((tried.ruled_out, decided))
+        return known[digest]
 
     with suppress(TimeoutError):
         if (found := ambiguity.search(holds, {})) is not None:

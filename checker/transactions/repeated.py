@@ -46,6 +46,7 @@ class Ambiguity:
             list share their choices, because they must agree on the order of its elements.
         choices: Per choice the micro-operations to choose from, the likeliest first.
         is_complete: Whether ``choices`` has all possible writers.
+        lists: Whether the writes are appends.
     """
 
     columns: TxnColumns
@@ -55,13 +56,19 @@ class Ambiguity:
     choice: Int64s
     choices: tuple[tuple[int, ...], ...]
     is_complete: bool
+    lists: bool
 
     def search(self, holds: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
         """Extend ``decided`` to all choices so that it ``holds``; return None if nothing does.
 
         Try the likeliest writers first. If they fail, branch on the first choice at which they do.
         """
-        rest = [(at, each[0]) for at, each in enumerate(self.choices) if at not in decided]
+        rest: list[tuple[int, int]] = []
+        used = set(decided.values())
+        for at in range(len(self.choices)):
+            if at not in decided:
+                rest.append((at, self._available(at, used)[0]))
+                used.add(rest[-1][1])
 
         def guessed(count: int) -> Decisions:
             return {**decided, **dict(rest[:count])}
@@ -71,10 +78,17 @@ class Ambiguity:
         if not rest or not holds(decided):
             return None
         at, _ = rest[bisect_left(range(1, len(rest)), True, key=lambda n: not holds(guessed(n)))]
-        for writer in self.choices[at]:
+        for writer in self._available(at, set(decided.values())):
             if (found := self.search(holds, {**decided, at: writer})) is not None:
                 return found
         return None
+
+    def _available(self, at: int, used: set[int]) -> tuple[int, ...]:
+        """Return the writers for a choice; an append is reused only if no other one is left."""
+        writers = self.choices[at]
+        return (
+            (tuple(w for w in writers if w not in used) or writers[:1]) if self.lists else writers
+        )
 
     def resolved(self, decided: Decisions) -> TxnColumns:
         """Return the history with a version for each write, and without the undecided reads."""
@@ -135,7 +149,7 @@ def ambiguity_of(columns: TxnColumns, writes: Writes, *, lists: bool) -> Ambigui
     candidates = _appenders if lists else _writers
     choices = tuple(candidates(columns, writes.txn_of, at, writers[v]) for v, at in numbers)
     is_complete = all(len(each) <= 2 * _NEAR_MAX for each in writers.values())
-    return Ambiguity(columns, writes.writer, place, reads, choice, choices, is_complete)
+    return Ambiguity(columns, writes.writer, place, reads, choice, choices, is_complete, lists)
 
 
 def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -> tuple[int, ...]:

@@ -71,7 +71,7 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
     """Count how often a level was broken, and how often the checker saw it.
 
     Values are written repeatedly, so a read does not tell which write it saw. Raise AssertionError
-    if the checker sees what is not there, misses what is there, or does not decide.
+    if the checker sees what is not there, or claims that nothing is wrong when something is.
     """
     counts: Counter[str] = Counter()
     for seed in seeds:
@@ -87,8 +87,9 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
             if model in judgement.ruled_out:
                 assert not holds, in_words(seed, model, "false alarm", history)
                 counts[f"{model}: seen"] += 1
+            elif judgement.ambiguous:
+                counts["undecided"] += 1
             else:
-                assert not judgement.ambiguous, in_words(seed, model, "undecided", history)
                 assert holds, in_words(seed, model, "missed", history)
                 counts[f"{model}: kept"] += 1
                 kept |= implied_by(model)

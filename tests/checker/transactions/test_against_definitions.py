@@ -45,8 +45,13 @@ def test_clocks_tell_what_each_transaction_knew(
 @pytest.mark.parametrize("lists", [True, False])
 def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: int) -> None:
     counts = with_repeated_values(range(60 * depth), lists=lists)
+    assert not counts["undecided"]
     assert counts["serializable: broken"] == counts["serializable: seen"] > 3 * depth
     assert counts["serializable: kept"] > 15 * depth
+
+
+def test_five_appends_of_one_value_are_told_apart() -> None:
+    assert not with_repeated_values(range(1266, 1267), lists=True)["undecided"]
 
 
 def test_every_level_is_judged_as_its_formula_says(depth: int) -> None:
