@@ -1,4 +1,4 @@
-"""Both compiled searches agree with the definition on very many small histories of every model.
+"""The searches agree with the definition on very many small histories of every model.
 
 Only verdicts are compared, and the definition caches the model's answers, so that one history takes
 less than a millisecond. This file takes half an hour of one core if run with ``--histories
@@ -17,7 +17,9 @@ from hearsay.checker.base import Budget, Inconsistent, Model
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.search.guess import guess_order
 from hearsay.checker.linearizability.search.search import Stuck
+from hearsay.checker.linearizability.witness import verify
 from hearsay.histories.call import Call, Ok
 from hearsay.histories.notation import describe_call, print_history
 from tests.checker.oracle import is_linearizable
@@ -60,7 +62,7 @@ def test_the_searches_say_what_the_definition_says(
     model = vocabulary.model(name)
     remembered: Any = Remembered(model)
     rng = random.Random(f"many {name}")
-    bad = 0
+    bad = guessed = 0
     for number in range(histories):
         shape = SHAPES[number % len(SHAPES)]
         history = random_history(rng, shape, vocabulary, remembered, rng.choice(ERRS))
@@ -71,5 +73,9 @@ def test_the_searches_say_what_the_definition_says(
             monkeypatch.setattr(engine, "WORK", work)
             found = search_window(history.ops, model, Budget())
             assert isinstance(found, Linearizable if expected else Stuck), print_history(history)
+        if (order := guess_order(history.ops, model, Budget())) is not None:
+            assert verify(history.ops, model, order) is None, print_history(history)
+            guessed += 1
         bad += not expected
+    assert guessed > (histories - bad) * 0.8, "guessing must decide most correct histories"
     assert histories / 20 < bad < histories * 19 / 20, "the histories must be of both sorts"
