@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
     Execute,
     SessionTimeouts,
 )
@@ -90,7 +90,7 @@ class Cluster:
                     Raw(f'{{"n": {number}}}') if number % 2 else Put(f"k{number % KEYS}", number)
                 )
                 ending = await client.call(Execute((command,)))
-                if not isinstance(ending, Answered):
+                if not isinstance(ending, CallAnswered):
                     sys.exit(f"a write was not answered: {ending}")
         finally:
             await client.close()

@@ -20,7 +20,7 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks.measure import cpu_seconds
-from hearsay.harness.driver.effects import Dispatch, Effect, Journal
+from hearsay.harness.driver.effects import Dispatch, Effect, WriteEvent
 from hearsay.harness.driver.planning import driver_of
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.resolve import workload_of
@@ -87,7 +87,7 @@ def _obey(
     """Write the events among ``effects`` to the journal, in order; return the calls to dispatch."""
     calls = []
     for effect in effects:
-        if isinstance(effect, Journal):
+        if isinstance(effect, WriteEvent):
             write(effect.event)
         elif isinstance(effect, Dispatch):
             calls.append((effect.process, effect.call))

@@ -70,7 +70,7 @@ class Patience:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Leadership:
+class Tenure:
     """The period [since, until] in which ``node`` led ``term``.
 
     A trace does not tell when its node died.  So the node may have kept leading after ``until``,
@@ -235,7 +235,7 @@ class _Life:
 
     def __init__(self, node: str, events: Sequence[NodeEvent]) -> None:
         self.node = node
-        self.leaderships: list[Leadership] = []
+        self.leaderships: list[Tenure] = []
         self.led: list[tuple[int, int, int]] = []
         """(time, term, index) of each entry that it appended as a leader."""
         self.commits: list[tuple[int, int]] = []
@@ -299,7 +299,7 @@ class _Life:
             self._led = None
             gone = at if gone is None else gone
             self.leaderships.append(
-                Leadership(node=self.node, term=term, since=since, until=at, gone=gone, ended=ended)
+                Tenure(node=self.node, term=term, since=since, until=at, gone=gone, ended=ended)
             )
 
     def committed_at(self, index: int) -> float:
@@ -312,7 +312,7 @@ class _Life:
 
 
 def _leaderless(
-    peace: _Peace, leaderships: Sequence[Leadership], patience: Patience
+    peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
     """Yield the times when an undisturbed majority had no leader (rule 1)."""
     for span in peace.spans:
@@ -337,7 +337,7 @@ def _leaderless(
 
 
 def _needless(
-    peace: _Peace, terms: Steps[int], leaderships: Sequence[Leadership], patience: Patience
+    peace: _Peace, terms: Steps[int], leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
     """Yield undisturbed leaders that were replaced (rule 2)."""
     for led in leaderships:
@@ -366,7 +366,7 @@ def _needless(
 
 
 def _stubborn(
-    peace: _Peace, leaderships: Sequence[Leadership], patience: Patience
+    peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
     """Yield leaders that kept leading after they were cut off (rule 3)."""
     for node, since, until in peace.isolations:
@@ -409,7 +409,7 @@ def _unprepared(
     peace: _Peace,
     lives: Sequence[_Life],
     logs: Steps[tuple[int, int]],
-    leaderships: Sequence[Leadership],
+    leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
     """Yield leaders that handed over to a node that then lost its election (rule 6)."""
@@ -437,7 +437,7 @@ def _unprepared(
 def _stalled(
     peace: _Peace,
     lives: Mapping[str, _Life],
-    leaderships: Sequence[Leadership],
+    leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
     """Yield entries whose commit came too late, on the leader or an undisturbed node (rule 4)."""

@@ -26,7 +26,7 @@ _SEEDS: Final = re.compile(r"(\d{1,100})(?:\.\.(\d{1,100}))?")
 
 
 @dataclass(frozen=True, slots=True)
-class Limit:
+class AllowedRange:
     """The allowed range of a number: ``least`` to ``most``, both included.
 
     ``above`` excludes ``least`` itself.  ``unit`` follows the number in messages.
@@ -52,35 +52,35 @@ class Limit:
         return f"{shown} is too small; it must be {rule} {self.least:g}{self.unit}"
 
 
-LIMITS: Final[Mapping[str, Limit]] = {
-    "nodes": Limit(1, NODES_MAX),
-    "at-once": Limit(1, 9),
-    "concurrency": Limit(1, 1_000),
-    "time": Limit(0, 7 * _DAY_S, " seconds", above=True),
-    "rate": Limit(0, 1_000_000, " operations a second", above=True),
-    "timeout": Limit(1, _DAY_S * 1_000, " ms"),
-    "repeat": Limit(1, 1_000_000),
-    "jobs": Limit(0, 1_000),
-    "failures": Limit(1, SEEDS_MAX),
-    "hunts": Limit(1, 1_000_000),
-    "runs": Limit(1, SEEDS_MAX),
-    "until": Limit(0, 7 * _DAY_S, " seconds"),
-    "seconds": Limit(0, 365 * _DAY_S, " seconds", above=True),
-    "shrink-seconds": Limit(0, 365 * _DAY_S, " seconds", above=True),
-    "entries": Limit(0, 100),
-    "terms": Limit(1, 100),
-    "crashes": Limit(0, 100),
-    "states": Limit(1, 1_000_000_000),
-    "staleness-max": Limit(0, 365 * _DAY_S, " seconds"),
-    "within": Limit(0, _INTEGER_MAX, " ms"),
-    "first": Limit(0, _INTEGER_MAX),
-    "limit": Limit(0, _INTEGER_MAX),
-    "keep": Limit(0, _INTEGER_MAX),
-    "under": Limit(0, 1_000_000, " GiB"),
-    "port": Limit(0, 65_535),
-    "gateway-port": Limit(0, 65_535),
+LIMITS: Final[Mapping[str, AllowedRange]] = {
+    "nodes": AllowedRange(1, NODES_MAX),
+    "at-once": AllowedRange(1, 9),
+    "concurrency": AllowedRange(1, 1_000),
+    "time": AllowedRange(0, 7 * _DAY_S, " seconds", above=True),
+    "rate": AllowedRange(0, 1_000_000, " operations a second", above=True),
+    "timeout": AllowedRange(1, _DAY_S * 1_000, " ms"),
+    "repeat": AllowedRange(1, 1_000_000),
+    "jobs": AllowedRange(0, 1_000),
+    "failures": AllowedRange(1, SEEDS_MAX),
+    "hunts": AllowedRange(1, 1_000_000),
+    "runs": AllowedRange(1, SEEDS_MAX),
+    "until": AllowedRange(0, 7 * _DAY_S, " seconds"),
+    "seconds": AllowedRange(0, 365 * _DAY_S, " seconds", above=True),
+    "shrink-seconds": AllowedRange(0, 365 * _DAY_S, " seconds", above=True),
+    "entries": AllowedRange(0, 100),
+    "terms": AllowedRange(1, 100),
+    "crashes": AllowedRange(0, 100),
+    "states": AllowedRange(1, 1_000_000_000),
+    "staleness-max": AllowedRange(0, 365 * _DAY_S, " seconds"),
+    "within": AllowedRange(0, _INTEGER_MAX, " ms"),
+    "first": AllowedRange(0, _INTEGER_MAX),
+    "limit": AllowedRange(0, _INTEGER_MAX),
+    "keep": AllowedRange(0, _INTEGER_MAX),
+    "under": AllowedRange(0, 1_000_000, " GiB"),
+    "port": AllowedRange(0, 65_535),
+    "gateway-port": AllowedRange(0, 65_535),
 }
-_OTHER: Final = Limit(-_INTEGER_MAX - 1, _INTEGER_MAX)
+_OTHER: Final = AllowedRange(-_INTEGER_MAX - 1, _INTEGER_MAX)
 
 
 def check_number(name: str, value: float) -> None:

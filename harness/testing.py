@@ -19,7 +19,7 @@ from hearsay.harness.driver.planning import live_options
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judged_run import JudgedRun, judged_live, judged_simulated
 from hearsay.harness.judging.judge import judge
-from hearsay.harness.judging.question import Asked, Question, question_of
+from hearsay.harness.judging.question import CheckOptions, Question, question_of
 from hearsay.harness.kernel_cache import use_kernel_cache
 from hearsay.harness.run.resolve import read_options
 from hearsay.harness.run.store import RunStore
@@ -157,7 +157,7 @@ class CheckedHistory:
             HistoryError: The file cannot be read, or is not a history.
         """
         __tracebackhide__ = True
-        asked = Asked(
+        asked = CheckOptions(
             model=model,
             workload=workload,
             consistency_models=() if consistency_model is None else (consistency_model,),

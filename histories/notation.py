@@ -1,7 +1,7 @@
 """A text notation for histories, one operation per line, for people and for tests.
 
     process 4: read k7 -> 3              [1.204 s, 1.209 s]
-    process 2: write k7 5: done          [1.205 s, 1.211 s]
+    process 2: write k7 5: ok            [1.205 s, 1.211 s]
     process 0: cas k7 3 -> 5: swapped    [1.215 s, 1.218 s]
     process 1: cas k7 3 -> 6: saw 5      [1.219 s, 1.230 s]
     process 3: write k7 9: failed (not the leader)  [1.220 s, 1.221 s]
@@ -14,7 +14,7 @@ A dequeue that got ``nothing`` found the queue empty.  The other calls are ``app
 KEY OWNER [PERMITS], ``generate-id`` KEY, ``transfer`` KEY SOURCE TARGET AMOUNT and ``put`` KEY
 VALUE VERSION.  Transactions may also have the steps ``send`` KEY ELEMENT and ``poll`` KEY [START].
 Values are JSON, and ``nil`` means absent; several answers are separated by ``|``.  The parser
-accepts lines without ``process`` or ``: done``, and reads times without a unit as nanoseconds.
+accepts lines without ``process`` or ``: ok``, and reads times without a unit as nanoseconds.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ def describe_key(key: str) -> str:
 
 
 def describe_outcome(call: Call, outcome: Outcome) -> str:
-    """Return an outcome as ``-> 3``, ``done``, ``swapped``, ``saw 3`` or ``failed (why)``."""
+    """Return an outcome as ``-> 3``, ``ok``, ``swapped``, ``saw 3`` or ``failed (why)``."""
     match outcome:
         case Ok(values=values):
             return _describe_answers(call, values)
@@ -135,7 +135,7 @@ def _describe_answers(call: Call, values: tuple[Value, ...]) -> str:
         return "swapped" if swapped else f"saw {describe_value(values[0])}"
     if values:
         return f"-> {' | '.join(map(describe_value, values))}"
-    return "nothing" if isinstance(call, Dequeue) else "done"
+    return "nothing" if isinstance(call, Dequeue) else "ok"
 
 
 def _parenthesis(reason: str) -> str:
@@ -302,7 +302,7 @@ class _Reader:
                 values = (self._value(),)
             case "nothing", Dequeue():
                 pass
-            case "" | "done", _ if answers_with(call, 0):
+            case "" | "ok" | "done", _ if answers_with(call, 0):  # Older files say "done".
                 pass
             case _:
                 raise self._no_outcome(words, call)

@@ -73,7 +73,7 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -93,7 +93,7 @@ DRIFT_PPM: Final = 4_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Series:
+class FaultSeries:
     """A series of ``faults``: one begins every ``period_ns``, and each holds for ``held_ns``.
 
     The series is repeated until its time is up, but contains each fault at least once.
@@ -122,7 +122,7 @@ class Series:
         )
 
 
-Variant: TypeAlias = Fault | Series
+Variant: TypeAlias = Fault | FaultSeries
 
 
 def variants_of(kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
@@ -161,7 +161,7 @@ def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
     """Return all faults that these variants contain, each once."""
     found: dict[Fault, None] = {}
     for variant in variants:
-        found |= dict.fromkeys(variant.faults if isinstance(variant, Series) else (variant,))
+        found |= dict.fromkeys(variant.faults if isinstance(variant, FaultSeries) else (variant,))
     return tuple(found)
 
 
@@ -213,7 +213,7 @@ _WEATHER: Final = (
 
 
 _LATE_ENDS: Final = tuple(
-    Series(
+    FaultSeries(
         faults=(Impair(All(), SlowClose(Nanos(late_ms * MS))), Kill(whom)),
         period_ns=600 * MS,
         held_ns=1_500 * MS,
@@ -257,7 +257,7 @@ def _on_nodes(fault: Callable[[Target], Fault]) -> Callable[[Sequence[NodeId]], 
 
 
 _RESTARTS: Final = tuple(
-    Series(faults=(fault,), period_ns=1_500 * MS, held_ns=0)
+    FaultSeries(faults=(fault,), period_ns=1_500 * MS, held_ns=0)
     for fault in (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
 )
 
@@ -265,13 +265,13 @@ _RESTARTS: Final = tuple(
 def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[Variant]:
     victims: tuple[Target, ...] = (Leader(), *(Named((node,)) for node in nodes))
     return tuple(
-        Series(faults=(Kill(who),) * 3, period_ns=1_200 * MS, held_ns=0) for who in victims
+        FaultSeries(faults=(Kill(who),) * 3, period_ns=1_200 * MS, held_ns=0) for who in victims
     )
 
 
 def _rolling(nodes: Sequence[NodeId]) -> Sequence[Variant]:
     return tuple(
-        Series(
+        FaultSeries(
             faults=tuple(fault(Named((node,))) for node in nodes),
             period_ns=1_500 * MS,
             held_ns=held_ns,
@@ -343,7 +343,7 @@ def _membership_changes(nodes: Sequence[NodeId]) -> Sequence[Variant]:
 
 
 _TRANSFERS: Final = tuple(
-    Series(faults=(TransferLeadership(whom),), period_ns=500 * MS, held_ns=0)
+    FaultSeries(faults=(TransferLeadership(whom),), period_ns=500 * MS, held_ns=0)
     for whom in (Follower(), AnyNode())
 )
 
@@ -449,7 +449,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         ),
     ),
     "refuse": FaultKind(
-        "connections are broken, and new ones refused", _always(*_impairing(Refused()))
+        "connections are broken, and new ones refused", _always(*_impairing(Refusing()))
     ),
     "half-open": FaultKind(
         "connections are closed on one side only",

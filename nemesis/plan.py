@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.fault import HealAll
-from hearsay.nemesis.kinds import Series, Variant, variants_of
+from hearsay.nemesis.kinds import FaultSeries, Variant, variants_of
 from hearsay.nemesis.schedule import Schedule, Timed
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
@@ -115,7 +115,7 @@ def _layer(
 
 
 def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
-    if isinstance(variant, Series):
+    if isinstance(variant, FaultSeries):
         return variant.steps(at_ns, duration_ns)
     return (Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=variant),)
 

@@ -71,7 +71,7 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -112,7 +112,7 @@ def conditions() -> st.SearchStrategy[Condition]:
         )
     )
     return st.one_of(
-        st.sampled_from((Cut(), Refused(), HalfOpen())),
+        st.sampled_from((Cut(), Refusing(), HalfOpen())),
         slow,
         st.builds(Throttled, st.integers(1_000, 1_000_000)),
         st.builds(SlowClose, LATENCIES),

@@ -43,7 +43,7 @@ class Cut(Struct, frozen=True, tag_field="condition", tag="cut"):
     """A link that silently drops everything (a blackhole): neither end gets an error."""
 
 
-class Refused(Struct, frozen=True, tag_field="condition", tag="refuse"):
+class Refusing(Struct, frozen=True, tag_field="condition", tag="refuse"):
     """A link whose connections are broken and whose new connections are refused, both visibly."""
 
 
@@ -180,7 +180,7 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
 CallCondition: TypeAlias = Weather | Meddled
 """Conditions that need a relay, which can tell single calls apart; a TCP proxy cannot."""
 Condition: TypeAlias = (
-    Cut | Refused | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
+    Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
 )
 
 
@@ -198,7 +198,7 @@ def describe_condition(condition: Condition) -> str:
     match condition:
         case Cut():
             return "cut"
-        case Refused():
+        case Refusing():
             return "connections refused"
         case Slow(latency_ns=latency_ns, jitter_ns=jitter_ns, distribution=distribution):
             span = f"slower by {latency_ns / 1e6:g} ± {jitter_ns / 1e6:g} ms"

@@ -19,7 +19,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Write
 from hearsay.histories.formats.forms.registers import Registers
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import Distribution, Key, KeyedWorkload, pick
+from hearsay.workloads.keyed import Key, KeyDistribution, KeyedWorkload, pick
 from hearsay.workloads.options import option
 from hearsay.workloads.register import RegisterOptions, register_call
 
@@ -34,8 +34,8 @@ class CasRegisterOptions(RegisterOptions):
     )
     ops_per_key: int = option(60, "calls after which a key is replaced by a new one", least=1)
     values: int = option(5, "number of different values that are written", least=1, most=1000)
-    value_distribution: Distribution = option(
-        Distribution.UNIFORM, "how written values are distributed"
+    value_distribution: KeyDistribution = option(
+        KeyDistribution.UNIFORM, "how written values are distributed"
     )
 
 

@@ -42,12 +42,12 @@ from hearsay.histories.call import (
 from hearsay.histories.notation import describe_call
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     Ending,
     Execute,
-    Refused,
     Request,
-    TimedOut,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -143,46 +143,46 @@ def outcome_of(call: Call, ending: Ending) -> Outcome:
     but not what the call saw.  So the outcome is indeterminate.
     """
     match ending:
-        case Answered(reply=Results(position=position, results=results)):
+        case CallAnswered(reply=Results(position=position, results=results)):
             return _executed(call, position, results)
-        case Answered(reply=Values(values=values)) if isinstance(call, Read):
+        case CallAnswered(reply=Values(values=values)) if isinstance(call, Read):
             return _ok(call, values)
-        case Answered(reply=Values(values=(held,))) if isinstance(call, Contains):
+        case CallAnswered(reply=Values(values=(held,))) if isinstance(call, Contains):
             elements = held if isinstance(held, tuple) else ()
             return Ok((_stored(call.element) in elements,))
-        case Answered(reply=Values(values=values)) if isinstance(call, Txn):
+        case CallAnswered(reply=Values(values=values)) if isinstance(call, Txn):
             return _ok(call, values)
-        case Answered(reply=LogEntries() as page) if isinstance(call, Read):
+        case CallAnswered(reply=LogEntries() as page) if isinstance(call, Read):
             return _log_read(page)
-        case Answered(reply=reply):
+        case CallAnswered(reply=reply):
             return Indeterminate(f"malformed answer: {reply}")
-        case Refused(reason=reason):
+        case CallRefused(reason=reason):
             return Failed(reason)
-        case TimedOut(reason=reason):
+        case CallTimedOut(reason=reason):
             return Indeterminate(reason)
         case _:
             assert_never(ending)
 
 
 def _executed(
-    call: Call, position: core.Position, results: tuple[core.Applied | core.Refused, ...]
+    call: Call, position: core.Position, results: tuple[core.Executed | core.Refused, ...]
 ) -> Outcome:
     refused = [result.reason for result in results if isinstance(result, core.Refused)]
     match call, results:
         case Put(), (core.Refused(reason=reason),) if reason.endswith(_NOT_A_LIST):
             return Ok((False,))
-        case Put(), (core.Applied(values=()),):
+        case Put(), (core.Executed(values=()),):
             return Ok((True,))
         case _, (core.Refused(reason=reason),):
             return Failed(reason)
-        case Acquire(), (core.Applied(values=(held,)),):
+        case Acquire(), (core.Executed(values=(held,)),):
             # The log index only grows, so it can be the fencing token (Kleppmann 2016).
             return Ok((position.index,)) if held is None else Failed(f"held by {held}")
-        case Release(owner=owner), (core.Applied(values=(held,)),):
+        case Release(owner=owner), (core.Executed(values=(held,)),):
             return Ok() if held == owner else Failed(f"held by {held}")
-        case Transfer(), (core.Applied(), core.Applied()):
+        case Transfer(), (core.Executed(), core.Executed()):
             return Ok()
-        case _, (core.Applied(values=values),):
+        case _, (core.Executed(values=values),):
             return _ok(call, values)
         case Txn(micro=micro), _ if results == (core.APPLIED,) * len(micro):
             return _ok(call, ())  # Raw entries: one command for each step, none with a value.

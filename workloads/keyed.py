@@ -48,7 +48,7 @@ from hearsay.workloads.generators.draws import Draws, draw, draws_from
 from hearsay.workloads.options import option
 
 
-class Distribution(Enum):
+class KeyDistribution(Enum):
     """How calls are spread over the keys in use."""
 
     UNIFORM = "uniform"
@@ -65,8 +65,8 @@ class KeyOptions:
     keys_active: int = option(5, "keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "calls after which a key is replaced by a new one", least=1)
     concurrency_per_key_max: int = option(6, "most calls in flight on one key", least=1)
-    key_distribution: Distribution = option(
-        Distribution.UNIFORM, "how calls are spread over the keys in use"
+    key_distribution: KeyDistribution = option(
+        KeyDistribution.UNIFORM, "how calls are spread over the keys in use"
     )
     final_keys_max: int = option(10, "how many of the latest keys are read at the end", least=1)
 
@@ -173,14 +173,14 @@ def keyed_calls(options: KeyOptions, make: MakeCall, draws: Draws) -> KeyedCalls
     return KeyedCalls(options, make, keys, options.keys_active, draws)
 
 
-def pick(distribution: Distribution, count: int, number: int) -> int:
+def pick(distribution: KeyDistribution, count: int, number: int) -> int:
     """Pick one of ``count`` keys in use, given a number uniform in 0 .. 2**32 - 1."""
     match distribution:
-        case Distribution.UNIFORM:
+        case KeyDistribution.UNIFORM:
             return number % count
-        case Distribution.HOT:
+        case KeyDistribution.HOT:
             return 0 if count == 1 or number % 5 else 1 + number // 5 % (count - 1)
-        case Distribution.ZIPF:
+        case KeyDistribution.ZIPF:
             weights = [_WEIGHT // (at + 1) for at in range(count)]
             left = number % sum(weights)
             for at, weight in enumerate(weights):

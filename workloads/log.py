@@ -69,7 +69,7 @@ class LogOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class RawLog:
+class LogWorkload:
     """The log workload.  Entries are numbered from 1, in the order in which they are sent."""
 
     options: LogOptions = LogOptions()
@@ -135,4 +135,4 @@ def _last(batch: Txn) -> int:
     return step.element if isinstance(step.element, int) else 0
 
 
-WORKLOAD: Final = RawLog()
+WORKLOAD: Final = LogWorkload()

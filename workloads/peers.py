@@ -16,7 +16,7 @@ from hearsay.workloads.options import Setting
 
 
 @dataclass(frozen=True, slots=True)
-class Peer:
+class PeerTest:
     """A test of another tool.
 
     Attributes:
@@ -39,32 +39,32 @@ _ONE_COUNTER: Final[Mapping[str, Setting]] = {
 }
 """Maelstrom's nodes have a single counter, and only the reads at the end must be right."""
 
-PEERS: Final[Mapping[str, Peer]] = MappingProxyType(
+PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
     {
         # Jepsen's and Elle's
-        "set": Peer("set", _EVENTUAL),
-        "set-full": Peer("set-full", _EVENTUAL),
-        "counter": Peer("counter", _EVENTUAL),
-        "bank": Peer("bank", {"funds": "given"}),
-        "total-queue": Peer("total-queue", {"duplicates": "allowed"}),
-        "causal": Peer("causal", initial=0),
-        "list-append": Peer("append"),
-        "rw-register": Peer("wr", {"history": "partial"}),
-        "linearizable-register": Peer("cas-register"),
+        "set": PeerTest("set", _EVENTUAL),
+        "set-full": PeerTest("set-full", _EVENTUAL),
+        "counter": PeerTest("counter", _EVENTUAL),
+        "bank": PeerTest("bank", {"funds": "given"}),
+        "total-queue": PeerTest("total-queue", {"duplicates": "allowed"}),
+        "causal": PeerTest("causal", initial=0),
+        "list-append": PeerTest("append"),
+        "rw-register": PeerTest("wr", {"history": "partial"}),
+        "linearizable-register": PeerTest("cas-register"),
         # Maelstrom's
-        "lin-kv": Peer("cas-register"),
-        "g-set": Peer("set-full", _EVENTUAL),
-        "g-counter": Peer("counter", _ONE_COUNTER),
-        "pn-counter": Peer("counter", {**_ONE_COUNTER, "decrements-percent": 50}),
-        "txn-list-append": Peer("append"),
-        "txn-rw-register": Peer("wr"),
+        "lin-kv": PeerTest("cas-register"),
+        "g-set": PeerTest("set-full", _EVENTUAL),
+        "g-counter": PeerTest("counter", _ONE_COUNTER),
+        "pn-counter": PeerTest("counter", {**_ONE_COUNTER, "decrements-percent": 50}),
+        "txn-list-append": PeerTest("append"),
+        "txn-rw-register": PeerTest("wr"),
     }
 )
 """The tests by the names that other tools use.  If we use the same name, the other tool's meaning
 applies only to files of other tools."""
 
 
-def meant_by(name: str, *, theirs: bool) -> Peer:
+def meant_by(name: str, *, theirs: bool) -> PeerTest:
     """Return the test that ``name`` means.
 
     Args:
@@ -73,4 +73,4 @@ def meant_by(name: str, *, theirs: bool) -> Peer:
     """
     peer = PEERS.get(name)
     is_only_theirs = peer is not None and peer.workload != name
-    return peer if peer is not None and (theirs or is_only_theirs) else Peer(name)
+    return peer if peer is not None and (theirs or is_only_theirs) else PeerTest(name)

@@ -33,7 +33,7 @@ from hearsay.workloads.generators.base import (
     Step,
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
-from hearsay.workloads.keyed import Distribution, pick
+from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import option
 
 STORE = ""
@@ -63,8 +63,8 @@ class TxnOptions:
 
     keys_active: int = option(5, "keys in use at one time", least=1, most=1000)
     writes_per_key: int = option(40, "writes after which a key is replaced by a new one", least=1)
-    key_distribution: Distribution = option(
-        Distribution.UNIFORM, "how steps are spread over the keys in use"
+    key_distribution: KeyDistribution = option(
+        KeyDistribution.UNIFORM, "how steps are spread over the keys in use"
     )
     micro_max: int = option(4, "most steps of a transaction; all sizes are equally likely", least=1)
     reads_percent: int = option(50, "percentage of reads among the steps", most=100)

@@ -163,7 +163,7 @@ class _Writes:
             if isinstance(op.outcome, Ok):
                 self._acknowledged.setdefault(name[0], []).append((name, op))
 
-    def missed(self, latest: Op, seen: set[_Name], asked: Asked) -> Op | None:
+    def missed(self, latest: Op, seen: set[_Name], asked: KeysRead) -> Op | None:
         """Return a write that ended before ``latest`` began, but that the read did not see.
 
         ``seen`` and ``asked`` describe the read.  If keys hold a single value, a read that saw any
@@ -179,7 +179,7 @@ class _Writes:
         return None
 
 
-class Asked(NamedTuple):
+class KeysRead(NamedTuple):
     """The keys that a read asked for, and whether it returns all values written to each, or one."""
 
     keys: tuple[str, ...]
@@ -196,18 +196,18 @@ def _written(call: Call) -> _Name | None:
             return None
 
 
-def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], Asked]]:
+def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], KeysRead]]:
     """Yield each answered read, the keys and values that it saw, and what it asked for."""
     for op, pairs in snapshots(history, tally):
         keys = tuple(key for key, _ in pairs)
         if isinstance(op.call, Txn):
             names = [(key, identity(value)) for key, value in pairs if value is not None]
-            yield op, names, Asked(keys, all_values=False)
+            yield op, names, KeysRead(keys, all_values=False)
             continue
         ((key, value),) = pairs
         if value is None or isinstance(value, tuple):
             names = [(key, identity(each)) for each in value or ()]
-            yield op, names, Asked(keys, all_values=True)
+            yield op, names, KeysRead(keys, all_values=True)
         else:
             tally.left_out["reads of a single value"] += 1
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.raft.findings import Findings, Invariant, Sighting, is_wiped
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
 from hearsay.histories.cluster.trace import (
     Booted,
     Persisted,
@@ -28,7 +28,7 @@ class Ballot:
     anybody when the node died never existed: the next incarnation may vote for another candidate.
     """
 
-    def __init__(self, node: str, findings: Findings) -> None:
+    def __init__(self, node: str, findings: Violations) -> None:
         self.term = 0
         self._node = node
         self._findings = findings

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.raft.chain import EMPTY
-from hearsay.checker.raft.completeness import Completeness, Gap, Record, add_longest
-from hearsay.checker.raft.findings import Findings, Invariant, Sighting
-from hearsay.checker.raft.membership import Memberships
+from hearsay.checker.raft.completeness import Completeness, Gap, TermPrefix, add_longest
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations
+from hearsay.checker.raft.membership import ReportedMemberships
 from hearsay.checker.raft.prefix import Prefix, common, cut, empty_log, extend, holds
 from hearsay.histories.cluster.trace import Answered, Applied
 
@@ -22,7 +22,7 @@ BEFORE_ALL_TERMS: Final = -1
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class TraceEvidence:
     """How much the traces reveal at the end.
 
     ``silent`` holds the members whose trace is missing or incomplete.
@@ -43,7 +43,7 @@ class Election:
 class Cluster:
     """The facts that all nodes must agree on, and the checks between nodes."""
 
-    def __init__(self, findings: Findings) -> None:
+    def __init__(self, findings: Violations) -> None:
         self.root = empty_log()
         self.root.commit_term = BEFORE_ALL_TERMS
         self.leaders: dict[int, Sighting] = {}
@@ -54,13 +54,13 @@ class Cluster:
         self._applied: dict[int, Sighting] = {}
         self._also_applied: dict[tuple[int, int, int], Sighting] = {}
         self._commits = Completeness(self.root)
-        self.memberships = Memberships(findings)
+        self.memberships = ReportedMemberships(findings)
         self._elections: dict[int, list[Election]] = {}
         self._votes: dict[int, dict[str, set[str]]] = {}
         # What leaders committed: first by whether the leader's own disk held the entry by then,
         # then by its term and the voters in force.
-        self._decided: tuple[dict[tuple[int, tuple[str, ...]], list[Record]], ...] = ({}, {})
-        self._durable: dict[int, dict[str, list[Record]]] = {}
+        self._decided: tuple[dict[tuple[int, tuple[str, ...]], list[TermPrefix]], ...] = ({}, {})
+        self._durable: dict[int, dict[str, list[TermPrefix]]] = {}
         self._durable_terms: list[int] = []
         self._acknowledged = Completeness(self.root)
         self._learnt: dict[Prefix, Sighting] = {}
@@ -162,7 +162,7 @@ class Cluster:
         if by_node is None:
             by_node = self._durable[term] = {}
             insort(self._durable_terms, term)
-        add_longest(by_node.setdefault(node, []), Record(term, log, here))
+        add_longest(by_node.setdefault(node, []), TermPrefix(term, log, here))
 
     def was_durable(self, node: str, term: int, last_index: int, last_term: int) -> bool:
         """Return whether ``node``'s disk ever held that position in ``term`` or later."""
@@ -186,7 +186,7 @@ class Cluster:
                 self._report_truncated(prefix)
             prefix = prefix.parent
         decisions = self._decided[own_disk].setdefault((term, voters), [])
-        add_longest(decisions, Record(term, log, here))
+        add_longest(decisions, TermPrefix(term, log, here))
         self._report_lost_commit(self._commits.promised(term, log, here))
 
     def learnt(self, log: Prefix, here: Sighting) -> None:
@@ -254,7 +254,7 @@ class Cluster:
             self._answered.setdefault(log, here)
         self._report_lost_answer(self._acknowledged.promised(term, log, here))
 
-    def finish(self, evidence: Evidence, findings: Findings) -> None:
+    def finish(self, evidence: TraceEvidence, findings: Violations) -> None:
         """Report to ``findings`` what only the whole traces can show."""
         for own_disk, by_term in enumerate(self._decided):
             for (_, voters), records in by_term.items():
@@ -288,7 +288,7 @@ class Cluster:
                     blamed=sighting,
                 )
 
-    def _check_origins(self, findings: Findings) -> None:
+    def _check_origins(self, findings: Violations) -> None:
         """Check that terms begin with candidates, and entries with leaders."""
         for term, here in self._terms.items():
             if term not in self._begun:
@@ -333,7 +333,7 @@ class Cluster:
         return said
 
     def _check_election(
-        self, term: int, election: Election, evidence: Evidence, findings: Findings
+        self, term: int, election: Election, evidence: TraceEvidence, findings: Violations
     ) -> None:
         """Check that a majority of the voters in force at the leader voted for it.
 
@@ -353,11 +353,11 @@ class Cluster:
 
     def _check_quorum(
         self,
-        decision: Record,
+        decision: TermPrefix,
         members: tuple[str, ...],
         own_disk: bool,
-        evidence: Evidence,
-        findings: Findings,
+        evidence: TraceEvidence,
+        findings: Violations,
     ) -> None:
         """Check that a majority held the entry durably when the leader committed it.
 
@@ -368,7 +368,7 @@ class Cluster:
         unheard = sum(member in evidence.silent and member != leader for member in members)
         needed = len(members) // 2 + 1 - unheard
 
-        def holders_of(record: Record) -> list[str]:
+        def holders_of(record: TermPrefix) -> list[str]:
             return [
                 member
                 for member in members
@@ -403,7 +403,7 @@ class Cluster:
         )
         findings.blame_commit(decision.sighting)
 
-    def _before(self, decision: Record) -> Record | None:
+    def _before(self, decision: TermPrefix) -> TermPrefix | None:
         """Return the commit of the entry before, if the same leader committed it in that term."""
         prefix = decision.prefix.parent
         seen = prefix.commit_seen
@@ -412,9 +412,9 @@ class Cluster:
             decision.sighting.node,
         ):
             return None
-        return Record(decision.term, prefix, seen)
+        return TermPrefix(decision.term, prefix, seen)
 
-    def _holds_durably(self, node: str, decision: Record) -> bool:
+    def _holds_durably(self, node: str, decision: TermPrefix) -> bool:
         records = self._durable.get(decision.term, {}).get(node, ())
         return any(holds(record.prefix, decision.prefix) for record in records)
 

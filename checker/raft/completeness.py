@@ -10,7 +10,7 @@ from hearsay.checker.raft.prefix import Prefix, common, holds
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class TermPrefix:
     """A log prefix in a term: promised by that term, or the log of its leader."""
 
     term: int
@@ -22,8 +22,8 @@ class Record:
 class Gap:
     """The leader of ``election`` lacks what ``promise`` promised in an earlier term."""
 
-    promise: Record
-    election: Record
+    promise: TermPrefix
+    election: TermPrefix
 
     @property
     def index(self) -> int:
@@ -44,18 +44,18 @@ class Completeness:
 
     def __init__(self, root: Prefix) -> None:
         self._root = root
-        self._promises: dict[int, list[Record]] = {}
+        self._promises: dict[int, list[TermPrefix]] = {}
         self._promise_terms: list[int] = []
         self._joins: list[Prefix] = []
         self._branched = False
-        self._elections: dict[int, list[Record]] = {}
+        self._elections: dict[int, list[TermPrefix]] = {}
         self._election_terms: list[int] = []
         self._meets: list[Prefix] = []
 
     def promised(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that all leaders of later terms must hold ``prefix``; return one that does not."""
         records = self._promises.setdefault(term, [])
-        record = Record(term, prefix, sighting)
+        record = TermPrefix(term, prefix, sighting)
         if not add_longest(records, record):
             return None
         self._join(term, prefix)
@@ -70,7 +70,7 @@ class Completeness:
 
     def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that a leader of ``term`` began with the log ``prefix``; return what it lacks."""
-        election = Record(term, prefix, sighting)
+        election = TermPrefix(term, prefix, sighting)
         self._elections.setdefault(term, []).append(election)
         self._meet(term, prefix)
         earlier = bisect_left(self._promise_terms, term)
@@ -110,7 +110,7 @@ class Completeness:
             self._meets[k] = common(self._meets[k], prefix)
 
 
-def add_longest(records: list[Record], record: Record) -> bool:
+def add_longest(records: list[TermPrefix], record: TermPrefix) -> bool:
     """Add ``record`` unless one of ``records`` extends it, and drop those that it extends.
 
     Return whether it was added.

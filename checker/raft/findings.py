@@ -93,7 +93,7 @@ class _Finding:
     seen_on: Counter[str]
 
 
-class Findings:
+class Violations:
     """The violations found so far: the first of each invariant, and how many there were."""
 
     def __init__(self) -> None:
@@ -134,8 +134,8 @@ class Findings:
                 ):
                     found.blamed = seen
 
-    def copy(self) -> Findings:
-        other = Findings()
+    def copy(self) -> Violations:
+        other = Violations()
         other._found = {
             invariant: replace(found, seen_on=found.seen_on.copy())
             for invariant, found in self._found.items()

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from hearsay.checker.raft.findings import Findings, Invariant, Sighting
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations
 from hearsay.checker.raft.prefix import Prefix, holds
 from hearsay.histories.cluster.trace import MembershipChanged
 
 
-class Memberships:
+class ReportedMemberships:
     """The voters after each change of the membership; all nodes must report the same ones."""
 
-    def __init__(self, findings: Findings) -> None:
+    def __init__(self, findings: Violations) -> None:
         self._findings = findings
         self._named: dict[Prefix, tuple[tuple[str, ...], Sighting]] = {}
         self._initial: dict[str, tuple[str, ...]] = {}
@@ -41,7 +41,7 @@ class Memberships:
         """
         self._counted[here.node, line] = (log, voters, here)
 
-    def finish(self, findings: Findings) -> None:
+    def finish(self, findings: Violations) -> None:
         """Report nodes that counted different voters from those that their logs name."""
         for log, voters, here in self._counted.values():
             expected, seen = self._in_force(log, here.node)
@@ -71,7 +71,7 @@ class Electorate:
     They are in force even before that entry is committed.
     """
 
-    def __init__(self, node: str, memberships: Memberships, findings: Findings) -> None:
+    def __init__(self, node: str, memberships: ReportedMemberships, findings: Violations) -> None:
         self.voters: tuple[str, ...] = ()
         self._node = node
         self._memberships = memberships

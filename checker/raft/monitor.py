@@ -7,8 +7,8 @@ from typing import assert_never
 
 from hearsay.checker.raft.ballot import Ballot
 from hearsay.checker.raft.chain import OutOfRange
-from hearsay.checker.raft.cluster import Cluster, Evidence
-from hearsay.checker.raft.findings import Findings, Invariant, Sighting, is_wiped
+from hearsay.checker.raft.cluster import Cluster, TraceEvidence
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
 from hearsay.checker.raft.prefix import Prefix
 from hearsay.checker.raft.replica import Replica
 from hearsay.checker.verdict import (
@@ -63,7 +63,7 @@ class RaftMonitor:
     """
 
     def __init__(self) -> None:
-        self._findings = Findings()
+        self._findings = Violations()
         self._cluster = Cluster(self._findings)
         self._nodes: dict[str, _Node] = {}
         self._events = 0
@@ -124,16 +124,16 @@ class RaftMonitor:
             f" terms with a leader: {len(cluster.leaders):,}",
         )
 
-    def _evidence(self) -> Evidence:
+    def _evidence(self) -> TraceEvidence:
         everybody = set(self._nodes).union(*(node.members for node in self._nodes.values()))
         complete = {name for name, node in self._nodes.items() if node.complete}
-        return Evidence(frozenset(everybody - complete))
+        return TraceEvidence(frozenset(everybody - complete))
 
 
 class _Node:
     """Numbers the events of one node and passes each to the checks that it concerns."""
 
-    def __init__(self, name: str, cluster: Cluster, findings: Findings) -> None:
+    def __init__(self, name: str, cluster: Cluster, findings: Violations) -> None:
         self.line = 0
         self.members: set[str] = set()
         self.name = name
@@ -174,7 +174,7 @@ class _Node:
             self._queue.popleft()
         return len(self._queue) < before
 
-    def report_unknown_snapshot(self, findings: Findings) -> None:
+    def report_unknown_snapshot(self, findings: Violations) -> None:
         event = self.awaited
         assert isinstance(event, SnapshotInstalled)
         findings.report(

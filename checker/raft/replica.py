@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 
 from hearsay.checker.raft.cluster import Cluster
-from hearsay.checker.raft.findings import Findings, Invariant, Sighting, is_wiped
+from hearsay.checker.raft.findings import Invariant, Sighting, Violations, is_wiped
 from hearsay.checker.raft.membership import Electorate
 from hearsay.checker.raft.prefix import Prefix, common, cut, holds
 from hearsay.histories.cluster.trace import (
@@ -34,7 +34,7 @@ class Replica:
     although the node did not live to say so.
     """
 
-    def __init__(self, node: str, cluster: Cluster, findings: Findings) -> None:
+    def __init__(self, node: str, cluster: Cluster, findings: Violations) -> None:
         self.tracked = True
         self._node = node
         self._cluster = cluster

@@ -27,7 +27,12 @@ from hearsay.checker.transactions.anomalies import (
     vanishing,
     without_cycles,
 )
-from hearsay.checker.transactions.checker import DEFAULT_MODELS, WORKLOADS, Kind, RegisterOptions
+from hearsay.checker.transactions.checker import (
+    DEFAULT_MODELS,
+    WORKLOADS,
+    HistoryKind,
+    KeyAssumptions,
+)
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import on_cycles
 from hearsay.checker.transactions.cycles.telling import told
@@ -38,7 +43,7 @@ from hearsay.checker.transactions.inference.registers import infer_from_register
 from hearsay.checker.transactions.kernels import GARBAGE
 from hearsay.checker.transactions.polygraph.decide import DEMANDS, Orders
 from hearsay.checker.transactions.polygraph.missing import no_order
-from hearsay.checker.transactions.polygraph.solve import Answer
+from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.repeated import Decisions, ambiguity_of
 from hearsay.checker.transactions.sessions import broken_guarantees
 from hearsay.checker.transactions.words import Words
@@ -80,7 +85,7 @@ class Judgement:
     ruled_out: tuple[str, ...]
     strongest: tuple[str, ...]
     undecided: tuple[str, ...]
-    answers: Mapping[str, Answer]
+    answers: Mapping[str, Solution]
     ambiguous: str
 
     def is_kept(self, models: Iterable[str]) -> bool:
@@ -94,7 +99,7 @@ def check(
     workload: str = "append",
     models: Sequence[str] = DEFAULT_MODELS,
     budget: Budget | None = None,
-    assumed: RegisterOptions | None = None,
+    assumed: KeyAssumptions | None = None,
 ) -> Verdict:
     """Check whether the transactions of a history may have been executed under ``models``.
 
@@ -125,7 +130,7 @@ def judge(
     workload: str,
     models: Collection[str],
     budget: Budget,
-    assumed: RegisterOptions | None = None,
+    assumed: KeyAssumptions | None = None,
 ) -> Judgement:
     """Find every anomaly of a history, and whether it has the order that ``models`` demand.
 
@@ -180,10 +185,10 @@ def judge(
 
 def _judged(
     columns: TxnColumns,
-    kind: Kind,
+    kind: HistoryKind,
     models: Collection[str],
     budget: Budget,
-    assumed: RegisterOptions | None,
+    assumed: KeyAssumptions | None,
     *,
     explains: bool = True,
 ) -> Judgement:
@@ -224,7 +229,7 @@ def _judged(
     if (
         explains
         and graph.txns <= _EVERYTHING_MAX
-        and (broken or Answer.NO_ORDER in answers.values())
+        and (broken or Solution.NO_ORDER in answers.values())
     ):
         answers |= {model: orders.answer(model) for model in IMPLIES if model not in broken}
     for model in _weakest_without_order(orders, models, broken):
@@ -233,7 +238,7 @@ def _judged(
         else:
             findings.append(Finding(kind=DEMANDS[model].anomaly, txns=(), sentence=""))
     ruled_out = ruled_out_by(finding.kind for finding in findings)
-    unsure = [model for model, answer in answers.items() if answer is not Answer.ORDER]
+    unsure = [model for model, answer in answers.items() if answer is not Solution.ORDER]
     return Judgement(
         inferred=inferred,
         words=words,
@@ -253,11 +258,11 @@ def _weakest_without_order(
     found = set(broken)
     for model in models:
         needed = implied_by(model)
-        if needed.isdisjoint(found) and orders.answer(model) is Answer.NO_ORDER:
+        if needed.isdisjoint(found) and orders.answer(model) is Solution.NO_ORDER:
             weakest = next(
                 each
                 for each in DEMANDS
-                if each in needed and orders.answer(each) is Answer.NO_ORDER
+                if each in needed and orders.answer(each) is Solution.NO_ORDER
             )
             found.add(weakest)
             yield weakest
@@ -300,11 +305,11 @@ def _not_falsified(judgement: Judgement, models: Sequence[str], summary: str) ->
         return Inconclusive(Cause.INCOMPLETE_EVIDENCE, judgement.ambiguous)
     for model in models:
         answer = judgement.answers[model]
-        if answer in (Answer.TOO_LONG, Answer.TOO_LARGE):
-            cause = Cause.TIME_LIMIT if answer is Answer.TOO_LONG else Cause.MEMORY_LIMIT
+        if answer in (Solution.TOO_LONG, Solution.TOO_LARGE):
+            cause = Cause.TIME_LIMIT if answer is Solution.TOO_LONG else Cause.MEMORY_LIMIT
             reason = f"the search for an order that satisfies {model} was given up"
             return Inconclusive(cause, f"{reason}: {answer.value}")
-        if answer is Answer.OPEN:
+        if answer is Solution.OPEN:
             reason = f"reads reveal too little of the order of writes to decide about {model}"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, reason)
     answered = int(np.count_nonzero(columns.outcome == OK))

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class HistoryKind:
     """A kind of transactional history.
 
     Attributes:
@@ -34,12 +34,12 @@ class Kind:
     closed: bool
 
 
-WORKLOADS: Final[Mapping[str, Kind]] = MappingProxyType(
+WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
     {
-        "append": Kind(lists=True, closed=True),
-        "list-append": Kind(lists=True, closed=True),
-        "wr": Kind(lists=False, closed=True),
-        "rw-register": Kind(lists=False, closed=False),
+        "append": HistoryKind(lists=True, closed=True),
+        "list-append": HistoryKind(lists=True, closed=True),
+        "wr": HistoryKind(lists=False, closed=True),
+        "rw-register": HistoryKind(lists=False, closed=False),
     }
 )
 """The kinds by name; "rw-register" is judged as Elle does it."""
@@ -48,7 +48,7 @@ DEFAULT_MODELS: Final = ("strict-serializable",)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RegisterOptions:
+class KeyAssumptions:
     """Assumptions about each key by itself.
 
     ``sequential_keys``: each process sees the key change in one order. ``linearizable_keys``: this
@@ -65,7 +65,7 @@ class TransactionChecker:
 
     workload: str = "append"
     models: tuple[str, ...] = DEFAULT_MODELS
-    assumed: RegisterOptions | None = None
+    assumed: KeyAssumptions | None = None
     name: str = "transactions"
 
     def check(self, history: History, budget: Budget) -> Verdict:

@@ -18,7 +18,7 @@ from typing import Final, TypeAlias
 
 import numpy as np
 
-from hearsay.checker.transactions.inference.base import Writes
+from hearsay.checker.transactions.inference.base import WriteIndex
 from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
@@ -126,7 +126,7 @@ class Ambiguity:
         )
 
 
-def ambiguity_of(columns: TxnColumns, writes: Writes, *, lists: bool) -> Ambiguity:
+def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Ambiguity:
     """Return the reads that may have seen one of several writes, according to ``writes``.
 
     Cost: O(n log n).

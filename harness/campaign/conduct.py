@@ -29,7 +29,7 @@ from hearsay.harness.campaign.summary import Ending, is_finished
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.campaign.work import Item, Run, RunAgain, Shrink, Watch
 from hearsay.harness.errors import BadInput, EnvironmentFailure
-from hearsay.harness.run.index import Filter, RunIndex
+from hearsay.harness.run.index import RunFilter, RunIndex
 from hearsay.harness.run.provenance import commit
 from hearsay.harness.run.store import CAMPAIGNS, RunDirectory, RunStore, make_unique
 from hearsay.harness.wall_clock import RunClock, fresh_seed, utc_now
@@ -52,7 +52,7 @@ class Workers(Protocol):
         """
 
 
-class Watcher(Protocol):
+class CampaignWatcher(Protocol):
     """A listener that is told about the progress of a campaign."""
 
     def began(self, doing: str, total: int) -> None: ...
@@ -99,7 +99,7 @@ class Conductor:
         directory: CampaignDirectory,
         record: CampaignRecord,
         workers: Workers,
-        watcher: Watcher,
+        watcher: CampaignWatcher,
     ) -> None:
         """Read the existing records; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
@@ -221,7 +221,7 @@ def sweep(store: Path, campaign: str, findings: Findings) -> int:
     """
     with closing(RunIndex(store)) as index:
         index.refresh()
-        found = index.search(Filter(campaign=campaign))
+        found = index.search(RunFilter(campaign=campaign))
     orphans = [run.name for run in found if run.name not in findings.runs]
     for name in orphans:
         RunStore(store).forget(RunDirectory(store / name))

@@ -15,7 +15,7 @@ from distributed import Client, LocalCluster, wait
 from distributed.scheduler import KilledWorker
 
 from hearsay.harness.campaign.records import Record
-from hearsay.harness.campaign.work import Item, Place, failed, perform
+from hearsay.harness.campaign.work import Item, WorkerSettings, failed, perform
 from hearsay.harness.errors import EnvironmentFailure
 
 CONNECT_SECONDS: Final = 20
@@ -32,7 +32,7 @@ class DaskWorkers:
     """
 
     def __init__(
-        self, place: Place, scheduler: str | None, jobs: int, meanwhile: Callable[[], None]
+        self, place: WorkerSettings, scheduler: str | None, jobs: int, meanwhile: Callable[[], None]
     ) -> None:
         """Connect to a scheduler, or start a cluster.
 

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Self
 
 from hearsay.harness.campaign.records import Record
-from hearsay.harness.campaign.work import Item, Place, failed, perform
+from hearsay.harness.campaign.work import Item, WorkerSettings, failed, perform
 from hearsay.harness.workers import Crew
 
 
@@ -18,7 +18,7 @@ class LocalWorkers:
     Leaving the context ends the workers and whatever they started.
     """
 
-    def __init__(self, place: Place, jobs: int, meanwhile: Callable[[], None]) -> None:
+    def __init__(self, place: WorkerSettings, jobs: int, meanwhile: Callable[[], None]) -> None:
         self.count = jobs
         self._crew: Crew[Item, Record] = Crew(
             partial(perform, place),

@@ -82,7 +82,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     seeds: str | Fresh
 
 
-class Budget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Limits on the time and the number of runs that a campaign may spend.
 
     Attributes:
@@ -116,7 +116,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     name: str = ""
     canary: str = "stale-read"
     keep: Literal["failures", "all"] = "failures"
-    budget: Budget = Budget()
+    budget: CampaignBudget = CampaignBudget()
 
 
 def read_spec(path: Path) -> tuple[Spec, str]:
@@ -200,7 +200,7 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
         yield ("canary",), not_a_bug(spec.canary, CATALOGUE)
     if not spec.matrix:
         yield ("matrix",), "is missing, so there is nothing to run"
-    for name in Budget.__struct_fields__:
+    for name in CampaignBudget.__struct_fields__:
         value = getattr(spec.budget, name)
         if value is not None and value < (name in {"seconds", "task_seconds", "check_seconds"}):
             yield ("budget", name), f"{value:g} is too small"

@@ -32,7 +32,7 @@ class Ending(Enum):
     INTERRUPTED = "interrupted"
 
 
-class Failure(Struct, frozen=True, kw_only=True):
+class FailedRun(Struct, frozen=True, kw_only=True):
     """One failing run.  ``run`` is its name below the store, or empty."""
 
     title: str
@@ -62,7 +62,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     verdict: str
     shape: tuple[str, ...] | None
     size: int
-    members: tuple[Failure, ...]
+    members: tuple[FailedRun, ...]
     failed_again: int
     run_again: int
     story: tuple[str, ...]
@@ -228,8 +228,8 @@ def _group(group: Group, tasks: Sequence[Task]) -> FailureGroup:
     )
 
 
-def _failure(ran: Ran, task: Task) -> Failure:
-    return Failure(
+def _failure(ran: Ran, task: Task) -> FailedRun:
+    return FailedRun(
         title=task.title,
         verdict=ran.verdict,
         sentence=ran.sentence,

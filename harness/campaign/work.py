@@ -15,9 +15,9 @@ from typing import Final, TypeAlias, assert_never
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.checker.base import Budget as JudgingBudget
+from hearsay.checker.base import Budget
 from hearsay.harness.campaign.records import Canary, Ran, RanAgain, Record, Shrunk
-from hearsay.harness.campaign.spec import Budget
+from hearsay.harness.campaign.spec import CampaignBudget
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.errors import EnvironmentFailure, HarnessError
 from hearsay.harness.exploration.bug_hunt import anomalies, plan_of
@@ -41,7 +41,7 @@ CLOSEST_WORLDS: Final = 10
 """A live failure is tried in this many simulated worlds before shrinking is given up."""
 
 
-class Place(Struct, frozen=True, kw_only=True):
+class WorkerSettings(Struct, frozen=True, kw_only=True):
     """Where results are stored, and the budget for items.
 
     Attributes:
@@ -52,7 +52,7 @@ class Place(Struct, frozen=True, kw_only=True):
     store: str
     campaign: str
     keep: str
-    budget: Budget
+    budget: CampaignBudget
 
 
 class Run(Struct, frozen=True, kw_only=True, tag=True):
@@ -90,7 +90,7 @@ class Watch(Struct, frozen=True, kw_only=True, tag=True):
 Item: TypeAlias = Run | RunAgain | Shrink | Watch
 
 
-def perform(place: Place, item: Item) -> Record:
+def perform(place: WorkerSettings, item: Item) -> Record:
     """Perform an item and return its record.  An error during one run becomes the result of that
     run.
 
@@ -171,7 +171,7 @@ def _broken(item: Item, error: Exception, seconds: float) -> Record:
             assert_never(record)
 
 
-def _do(place: Place, task: Task) -> JudgedRun:
+def _do(place: WorkerSettings, task: Task) -> JudgedRun:
     seconds, keep = place.budget.check_seconds, place.keep == "all"
     if task.live:
         return judged_live(
@@ -217,7 +217,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
 # --- shrinking -------------------------------------------------------------------------
 
 
-def _shrink(place: Place, item: Shrink, clock: RunClock) -> Shrunk:
+def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Shrunk:
     spent = spent_after(place.budget.shrink_seconds)
     is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
     plans = _plan_from_live_run(place, item) if item.task.live else iter((item.task.plan(),))
@@ -243,13 +243,13 @@ def _shrink(place: Place, item: Shrink, clock: RunClock) -> Shrunk:
     )
 
 
-def _plan_from_live_run(place: Place, item: Shrink) -> Iterator[Plan]:
+def _plan_from_live_run(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
     """Return simulated runs that come close to the live run, at most ``CLOSEST_WORLDS``."""
     run = RunDirectory(Path(place.store) / item.run)
     return islice(worlds(closest(run, run.read_record())), CLOSEST_WORLDS)
 
 
-def _fails_so(place: Place, item: Shrink, plan: Plan) -> bool:
+def _fails_so(place: WorkerSettings, item: Shrink, plan: Plan) -> bool:
     return item.finding in anomalies(simulate(plan).verdicts(_judging(place)))
 
 
@@ -258,7 +258,7 @@ def _shape(regression: Regression) -> tuple[str, ...]:
     return tuple(event.kind for event in events if isinstance(event, FaultBegan))
 
 
-def _store_shrunk(place: Place, item: Shrink, regression: Regression) -> RunDirectory:
+def _store_shrunk(place: WorkerSettings, item: Shrink, regression: Regression) -> RunDirectory:
     """Store the shrunk run together with its regression test."""
     store, plan = _store(place), regression.plan
     record = record_of(
@@ -286,7 +286,7 @@ def _not_shrunk(item: Shrink, why: str, clock: RunClock) -> Shrunk:
 # --- the canary ------------------------------------------------------------------------
 
 
-def _watch(place: Place, bug: str, clock: RunClock) -> Canary:
+def _watch(place: WorkerSettings, bug: str, clock: RunClock) -> Canary:
     found: tuple[str, ...] = ()
     for seed in range(CANARY_RUNS_MAX):
         plan = plan_of(seed, CATALOGUE[bug], guided=True)
@@ -300,7 +300,7 @@ def _seconds(clock: RunClock) -> float:
     return round(clock.now() / 1e9, 3)
 
 
-def _store(place: Place) -> RunStore:
+def _store(place: WorkerSettings) -> RunStore:
     return RunStore(Path(place.store))
 
 
@@ -308,5 +308,5 @@ def _name(run: RunDirectory | None) -> str:
     return "" if run is None else f"{run.path.parent.name}/{run.path.name}"
 
 
-def _judging(place: Place) -> JudgingBudget:
-    return JudgingBudget(deadline=deadline_after(place.budget.check_seconds))
+def _judging(place: WorkerSettings) -> Budget:
+    return Budget(deadline=deadline_after(place.budget.check_seconds))

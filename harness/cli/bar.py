@@ -9,7 +9,7 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 from hearsay.harness.cli.terminal import Terminal
 
 
-class Bar:
+class ProgressBar:
     """A bar that shows how much of a file was read, and then pulses while the file is judged."""
 
     def __init__(self, path: Path) -> None:

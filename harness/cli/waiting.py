@@ -29,9 +29,9 @@ def waiting(path: Path) -> Iterator[Waiting]:
     if not sys.stderr.isatty():
         yield _Silence()
         return
-    from hearsay.harness.cli.bar import Bar
+    from hearsay.harness.cli.bar import ProgressBar
 
-    bar = Bar(path)
+    bar = ProgressBar(path)
     timer = Timer(PATIENCE_S, bar.progress.start)
     timer.start()
     try:

@@ -15,11 +15,11 @@ Laws:
 4.  A call that has not returned after ``operation_timeout`` is indeterminate, and
     what it returns later is ignored.
 5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
-    the calls in flight end, ``HealAll`` is done, connectivity is probed, some call
+    the calls in flight end, ``HealCluster`` is done, connectivity is probed, some call
     succeeds, every worker makes its final reads, the cluster settles.  Healing,
     probing and recovery together take at most ``recovery_max``, the final reads
     ``final_max`` (and the time-out of those in flight), settling ``settle_max``.
-6.  Every run has a ``HealAll``, also after an interrupt or when a generator raises;
+6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
     then nothing more is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
 8.  A fault begins when the steps before it are done, so that faults overlap no more than
@@ -27,7 +27,7 @@ Laws:
     duration is skipped if it is late by ``LATE_MAX``.  A note in the journal says why a
     fault never began.
 
-How to perform effects: in order.  ``Inject``, ``Undo``, ``HealAll``,
+How to perform effects: in order.  ``Inject``, ``Undo``, ``HealCluster``,
 ``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
 queue.  After any input, and at the latest at the time of ``WaitUntil``, report what has
 completed and ``poll``.  Times are read from one monotonic clock that starts with the run,
@@ -51,13 +51,13 @@ from hearsay.harness.driver.effects import (
     Dispatch,
     Effect,
     Finished,
-    HealAll,
+    HealCluster,
     Inject,
-    Journal,
     OpenClient,
     ProbeConnectivity,
     Undo,
     WaitUntil,
+    WriteEvent,
 )
 from hearsay.harness.driver.in_flight import Flight, Flights
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
@@ -354,7 +354,7 @@ class Driver:
                 # After an interrupt faults are healed first, since calls may take a while.
                 if not self._flights or self._problem is not None:
                     self._enter(Phase.HEALING, Nanos(self._now + self._options.recovery_max))
-                    self._effects.append(HealAll())
+                    self._effects.append(HealCluster())
             case Phase.HEALING:
                 if over and not self._step_done:
                     self._note("healing was not confirmed in time")
@@ -588,7 +588,7 @@ class Driver:
     def _journal(self, event: Event) -> None:
         if self._phase is Phase.FINISHED:
             return  # Law 7: nodes that are shut down at the end may still be reported as dead.
-        self._effects.append(Journal(event))
+        self._effects.append(WriteEvent(event))
 
     def _note(self, text: str) -> None:
         self._journal(Note(time=self._now, text=text))

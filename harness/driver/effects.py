@@ -14,7 +14,7 @@ from hearsay.histories.op import Nanos, ProcessId
 
 
 @dataclass(frozen=True, slots=True)
-class Journal:
+class WriteEvent:
     """Write ``event`` to the journal before the next effect."""
 
     event: Event
@@ -58,7 +58,7 @@ class Undo:
 
 
 @dataclass(frozen=True, slots=True)
-class HealAll:
+class HealCluster:
     """Undo every fault and start every node.  Answer with ``healed``."""
 
 
@@ -89,13 +89,13 @@ class Finished:
 
 
 Effect: TypeAlias = (
-    Journal
+    WriteEvent
     | OpenClient
     | CloseClient
     | Dispatch
     | Inject
     | Undo
-    | HealAll
+    | HealCluster
     | ProbeConnectivity
     | AwaitSettled
     | WaitUntil

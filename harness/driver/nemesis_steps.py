@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from typing import TypeAlias, assert_never
 
 from hearsay.harness.driver.driver import Driver
-from hearsay.harness.driver.effects import Effect, HealAll, Inject, Undo
+from hearsay.harness.driver.effects import Effect, HealCluster, Inject, Undo
 from hearsay.histories.op import Nanos
 from hearsay.nemesis.errors import NemesisError, NobodyToHit
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
@@ -52,14 +52,14 @@ class NemesisSteps:
         self._patience = patience
         self._injected: dict[int, Injected] = {}
 
-    async def take(self, step: Inject | Undo | HealAll) -> None:
+    async def take(self, step: Inject | Undo | HealCluster) -> None:
         """Take one step, and tell the driver the result."""
         match step:
             case Inject(fault=number):
                 await self._inject(number)
             case Undo(fault=number):
                 await self._undo(number)
-            case HealAll():
+            case HealCluster():
                 with suppress(TimeoutError):
                     async with self._patience():
                         for number in tuple(self._injected):  # One by one, to learn what each did.

@@ -67,7 +67,7 @@ class Hunt:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Row:
+class HuntSummary:
     """All hunts for one bug; medians include what was spent on hunts that missed it."""
 
     bug: str
@@ -185,13 +185,13 @@ def anomalies(verdicts: dict[str, Verdict]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(name for _, name in sorted(found, key=itemgetter(0))))
 
 
-def rows_of(hunts: Iterable[Hunt]) -> list[Row]:
+def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
     """Return a row for each bug, in the order of the catalogue, with the control group last."""
     by_bug: dict[str, list[Hunt]] = {}
     for one in hunts:
         by_bug.setdefault(one.bug, []).append(one)
     order = [bug for bug in (*CATALOGUE, CORRECT) if bug in by_bug]
-    return [Row(bug=bug, hunts=tuple(by_bug[bug])) for bug in order]
+    return [HuntSummary(bug=bug, hunts=tuple(by_bug[bug])) for bug in order]
 
 
 def _nodes(mutant: Mutant, seed: int) -> int | None:

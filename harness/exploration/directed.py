@@ -91,7 +91,7 @@ def _violations(world: DirectedWorld) -> Iterator[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Operation:
+class DirectedOperation:
     """Commands that a client sent together, or keys that it read.
 
     ``answer`` is ``None`` if the outcome is unknown; then ``completed`` is infinite.
@@ -104,7 +104,7 @@ class Operation:
     answer: tuple[object, ...] | None
 
 
-def operations(world: DirectedWorld) -> list[Operation]:
+def operations(world: DirectedWorld) -> list[DirectedOperation]:
     """Return the operations of all clients, except those that were certainly not executed.
 
     All requests of one session are the same operation, sent again.
@@ -132,9 +132,9 @@ def operations(world: DirectedWorld) -> list[Operation]:
             told = _told(definite[0])
             answer = told.results if isinstance(told, Results) else _values(told)
             ended = definite[0].moment
-            found.append(Operation(commands, keys, asked[0].moment, ended, answer))
+            found.append(DirectedOperation(commands, keys, asked[0].moment, ended, answer))
         elif isinstance(body, PutEntries) and len(refused) < len(asked):
-            found.append(Operation(commands, keys, asked[0].moment, inf, None))
+            found.append(DirectedOperation(commands, keys, asked[0].moment, inf, None))
     return found
 
 
@@ -162,7 +162,7 @@ def _values(told: object) -> tuple[object, ...]:
     return told.values
 
 
-def is_linearizable(history: list[Operation]) -> bool:
+def is_linearizable(history: list[DirectedOperation]) -> bool:
     """Return whether some order of the operations explains all answers (Wing & Gong 1993).
 
     The specification is the nodes' own state machine with correct rules, which executes one
@@ -187,7 +187,7 @@ def is_linearizable(history: list[Operation]) -> bool:
     return False
 
 
-def _executed(image: bytes, operation: Operation) -> bytes | None:
+def _executed(image: bytes, operation: DirectedOperation) -> bytes | None:
     """Return the state after ``operation``, or ``None`` if it would get a different answer."""
     machine = StateMachine(Rules())
     machine.restore(image)

@@ -20,7 +20,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.route import Weather
+from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.system_under_test.names import MS, PPM, SECOND
 from hearsay.workloads.options import Setting
@@ -188,7 +188,7 @@ def _sluggish(rng: random.Random, draft: Draft) -> Draft:
         network=NetworkOptions(
             latency_max_ns=int(unit * rng.choice((0.05, 0.1, 0.2))),
             jitter=rng.choice((1.0, 3.0)),
-            weather=Weather(
+            weather=MessageOdds(
                 loss=rng.choice((0.0, 0.05, 0.1)),
                 straggling=rng.choice((0.0, 0.05, 0.2)),
                 straggle_max_ns=unit * rng.choice((1, 3)),
@@ -200,7 +200,7 @@ def _sluggish(rng: random.Random, draft: Draft) -> Draft:
 def _straggling(rng: random.Random, draft: Draft) -> Draft:
     """Delay messages so long that those of one election arrive during the next ones."""
     unit = int(draft.node["election_timeout_min_ns"] or 0)
-    weather = Weather(
+    weather = MessageOdds(
         loss=rng.choice((0.0, 0.1)),
         straggling=rng.choice((0.2, 0.5)),
         straggle_max_ns=unit * rng.choice((2, 4)),

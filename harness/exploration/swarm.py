@@ -37,7 +37,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.route import FAIR, Weather
+from hearsay.system_under_test.gossip_raft.simulation.route import FAIR, MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.system_under_test.names import MS, SECOND, US
 from hearsay.workloads.catalogue import WORKLOADS, options
@@ -230,7 +230,7 @@ def _node(rng: random.Random, election_ms: int) -> Settings:
 
 
 def _network(rng: random.Random, election_ms: int, *, calm: bool) -> NetworkOptions:
-    weather = Weather(
+    weather = MessageOdds(
         loss=rng.choice((0.0, 0.0, 0.01, 0.05)),
         duplication=rng.choice((0.0, 0.0, 0.01, 0.05)),
         straggling=rng.choice((0.0, 0.0, 0.01, 0.05)),

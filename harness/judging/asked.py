@@ -17,7 +17,7 @@ from hearsay.harness.judging.question import (
     CONDITIONS,
     LINEARIZABLE,
     NOTHING_ASKED,
-    Asked,
+    CheckOptions,
     as_asked,
     weaker,
 )
@@ -45,7 +45,7 @@ def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
         BadInput: There is no such workload, condition or model, or they do not fit together.
     """
     models = () if config.consistency_model is None else (config.consistency_model,)
-    asked = Asked(condition=weaker(config.condition), consistency_models=models)
+    asked = CheckOptions(condition=weaker(config.condition), consistency_models=models)
     if asked.condition == Condition.BOUNDED_STALENESS.value:
         raise BadInput(
             "--condition: bounded-staleness needs a bound, which cannot be set for a run;"

@@ -19,7 +19,7 @@ from hearsay.checker.linearizability.weaker.conditions import (
 from hearsay.checker.models.catalogue import FORMS, MODELS
 from hearsay.checker.models.nondeterministic import as_model
 from hearsay.checker.transactions.checker import WORKLOADS as KINDS
-from hearsay.checker.transactions.checker import RegisterOptions, TransactionChecker
+from hearsay.checker.transactions.checker import KeyAssumptions, TransactionChecker
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.harness.errors import BadInput
 from hearsay.harness.limits import not_one_of
@@ -45,7 +45,7 @@ Contents: TypeAlias = Mapping[str, Value] | Value
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Asked:
+class CheckOptions:
     """How the user wants a history to be judged, as typed.
 
     Attributes:
@@ -82,7 +82,7 @@ class Asked:
         return tuple(option for option, value in given.items() if value)
 
 
-NOTHING_ASKED: Final = Asked()
+NOTHING_ASKED: Final = CheckOptions()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,7 +124,7 @@ class Question:
             raise BadInput(f"--initial: {error}") from error
 
 
-def question_of(asked: Asked, opened: Opened | None = None) -> Question:
+def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
     """Return how to judge a history, given the user's options.
 
     Args:
@@ -152,7 +152,7 @@ def question_of(asked: Asked, opened: Opened | None = None) -> Question:
     return _begun_with(asked, _by_workload(name, asked, opened))
 
 
-def _begun_with(asked: Asked, question: Question) -> Question:
+def _begun_with(asked: CheckOptions, question: Question) -> Question:
     """Return the question with the initial contents that the user gave."""
     if asked.initial is None or question.name == f"--model {SEMAPHORE}":
         return question
@@ -203,7 +203,7 @@ def renamed_by(texts: Iterable[str]) -> dict[str, str]:
 # --- models ------------------------------------------------------------------------
 
 
-def _by_model(name: str, asked: Asked) -> Question:
+def _by_model(name: str, asked: CheckOptions) -> Question:
     if asked.options:
         raise BadInput("--option needs --workload")
     permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
@@ -216,7 +216,9 @@ def _by_model(name: str, asked: Asked) -> Question:
     return Question(name=f"--model {name}", form=FORMS[name], checkers=(_condition(asked, model),))
 
 
-def _condition(asked: Asked, model: Model[Any], known: Sequence[str] = CONDITIONS) -> Checker:
+def _condition(
+    asked: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
+) -> Checker:
     """Return the checker of the condition that the user wants, for objects that are a ``model``."""
     name = asked.condition or LINEARIZABLE
     if name not in CONDITIONS:
@@ -248,7 +250,7 @@ def _each(jobs: int) -> Each:
 # --- workloads ---------------------------------------------------------------------
 
 
-def _by_workload(name: str, asked: Asked, opened: Opened | None) -> Question:
+def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Question:
     # The catalogue is slow to import, and checks by model do not need it.
     from hearsay.workloads import catalogue  # noqa: PLC0415
 
@@ -287,7 +289,7 @@ def _by_workload(name: str, asked: Asked, opened: Opened | None) -> Question:
     )
 
 
-def _as_in_run(asked: Asked, opened: Opened) -> Asked:
+def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
     """Return ``asked``, taking a missing condition or consistency model from the run's options."""
     condition = asked.condition
     if condition is None and isinstance(opened.condition, str):
@@ -304,7 +306,7 @@ def weaker(condition: str | None) -> str | None:
 
 
 def as_asked(
-    name: str, checker: Checker, asked: Asked, known: Sequence[str] = CONDITIONS
+    name: str, checker: Checker, asked: CheckOptions, known: Sequence[str] = CONDITIONS
 ) -> Checker:
     """Return a workload's checker, changed to what the user asks of it.
 
@@ -328,7 +330,7 @@ def as_asked(
             return checker
 
 
-def _of_transactions(checker: TransactionChecker, asked: Asked) -> Checker:
+def _of_transactions(checker: TransactionChecker, asked: CheckOptions) -> Checker:
     if asked.condition is not None:
         raise BadInput(
             "--condition is for single objects; for transactions use --consistency-model"
@@ -338,7 +340,7 @@ def _of_transactions(checker: TransactionChecker, asked: Asked) -> Checker:
             "--sequential-keys and --linearizable-keys are only for registers: reads of lists show "
             "the order of writes anyway"
         )
-    assumed = RegisterOptions(
+    assumed = KeyAssumptions(
         sequential_keys=asked.sequential_keys, linearizable_keys=asked.linearizable_keys
     )
     models = tuple(map(_consistency_model, asked.consistency_models)) or checker.models

@@ -16,13 +16,13 @@ from hearsay.harness.driver.effects import (
     Dispatch,
     Effect,
     Finished,
-    HealAll,
+    HealCluster,
     Inject,
-    Journal,
     OpenClient,
     ProbeConnectivity,
     Undo,
     WaitUntil,
+    WriteEvent,
 )
 from hearsay.harness.driver.nemesis_steps import NemesisSteps
 from hearsay.harness.systems.base import OperationClient, RunningSystem
@@ -33,7 +33,7 @@ from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.nemesis.schedule import Schedule
 
-NemesisStep: TypeAlias = Inject | Undo | HealAll | ProbeConnectivity | AwaitSettled
+NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
 STEP_TIMEOUT_S: Final = 40.0
 """The time limit of one step of the nemesis: longer than a node may take to start.
@@ -132,7 +132,7 @@ class LiveRun:
     def _obey(self, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
             match effect:
-                case Journal(event=event):
+                case WriteEvent(event=event):
                     if isinstance(event, Completed):
                         event = replace(event, node=self._clients[event.process].asked)
                     self._journal.write(event)
@@ -143,7 +143,7 @@ class LiveRun:
                     self._close(process)
                 case Dispatch(process=process, call=call):
                     self._calls[process] = self._task(self._call(process, call))
-                case Inject() | Undo() | HealAll() | ProbeConnectivity() | AwaitSettled():
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.put_nowait(effect)
                 case WaitUntil(time=time):
                     self._wait_until = time
@@ -205,7 +205,7 @@ class LiveRun:
     async def _take_step(self, step: NemesisStep) -> None:
         now = self._clock.now
         match step:
-            case Inject() | Undo() | HealAll():
+            case Inject() | Undo() | HealCluster():
                 await self._nemesis.take(step)
             case ProbeConnectivity():
                 self._tell(self._driver.probed(await self._system.unreachable(), now()))

@@ -54,7 +54,7 @@ class ReportData:
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class AnomalySpan:
     """When an anomaly became visible (``at``), and the interval in which it arose.
 
     All times are nanoseconds since the start of the run.
@@ -65,7 +65,7 @@ class Span:
     ended: int
 
 
-def span_of(anomaly: Anomaly, history: History) -> Span | None:
+def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
     """Return when ``anomaly`` happened; ``None`` if neither node events nor operations show it."""
     named = frozenset({*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])})
     ops = [history.op(index) for index in sorted(named) if index < len(history.ops)]
@@ -75,4 +75,4 @@ def span_of(anomaly: Anomaly, history: History) -> Span | None:
         return None
     since = at if anomaly.since is None else anomaly.since
     began = min([at, since, *(op.invoked for op in ops)])
-    return Span(at=at, began=began, ended=max([at, *answers]))
+    return AnomalySpan(at=at, began=began, ended=max([at, *answers]))

@@ -17,7 +17,7 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdi
 from hearsay.harness.errors import ReportError
 from hearsay.harness.report import templating
 from hearsay.harness.report.cycle_drawing import draw_cycle
-from hearsay.harness.report.data import ReportData, Span, span_of
+from hearsay.harness.report.data import AnomalySpan, ReportData, span_of
 from hearsay.harness.report.drawing import Drawing, draw
 from hearsay.harness.report.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.harness.report.payload import (
@@ -90,7 +90,7 @@ class AnomalyView:
     is_first: bool
     checker: str
     rule: str
-    span: Span | None
+    span: AnomalySpan | None
     drawing: Drawing | None
     cycle: str | None
 
@@ -198,7 +198,10 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
     moments = [(span_of(anomaly, history), anomaly) for anomaly in report.verdict.anomalies]
     moments.sort(key=lambda each: NEVER if each[0] is None else each[0].at)
     seen = set[str]()
-    firsts, others = list[tuple[Span | None, Anomaly]](), list[tuple[Span | None, Anomaly]]()
+    firsts, others = (
+        list[tuple[AnomalySpan | None, Anomaly]](),
+        list[tuple[AnomalySpan | None, Anomaly]](),
+    )
     for each in moments:
         (others if each[1].kind in seen else firsts).append(each)
         seen.add(each[1].kind)

@@ -16,7 +16,7 @@ from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.harness.report.cycle_drawing import names_in_cycle
-from hearsay.harness.report.data import ReportData, Span, span_of
+from hearsay.harness.report.data import AnomalySpan, ReportData, span_of
 from hearsay.harness.report.measurements import OK, Series, series_by_function, series_of
 from hearsay.harness.report.messages import CLIENTS, KINDS, Messages
 from hearsay.harness.report.packing import packed
@@ -162,7 +162,7 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     return [client_of[op.process] for op in ops]
 
 
-class Texts:
+class TextTable:
     """A list of distinct texts; columns refer to a text by its index, so each is stored once."""
 
     def __init__(self, known: Sequence[str] = ()) -> None:
@@ -198,7 +198,7 @@ def ops_payload(
     ops = sample.ops
     made_by = clients_of(ops)
     lanes = {client: lane for lane, client in enumerate(sorted(set(made_by)))}
-    texts, keys, fs = Texts(), Texts(), Texts()
+    texts, keys, fs = TextTable(), TextTable(), TextTable()
     keysets: dict[tuple[int, ...], int] = {}
 
     def keyset(call: Call) -> int:
@@ -274,14 +274,14 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
 
 
 def cluster_payload(
-    cluster: ClusterLife, faults: Sequence[FaultWindow], names: Texts, end: int
+    cluster: ClusterLife, faults: Sequence[FaultWindow], names: TextTable, end: int
 ) -> dict[str, Json]:
     """Return the life of each node, with its times cut to the run.
 
     Roles, terms, commit indices, ends of logs and sources are tracks: values, and the times from
     which they hold.  A source is an index into ``names``, a role one into ``roles``.
     """
-    roles = Texts(ROLES)
+    roles = TextTable(ROLES)
 
     def track(points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
         return {
@@ -351,13 +351,13 @@ def _with_ends(
     return sorted(changes, key=lambda point: point.at)
 
 
-def messages_payload(messages: Messages, names: Texts) -> dict[str, Json]:
+def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
     """Return one packed column for each property of the messages.
 
     ``source`` and ``target`` are indices into ``names``, ``kind`` into ``kinds``, ``text`` into
     ``texts``.
     """
-    texts, kinds = Texts(), Texts(KINDS)
+    texts, kinds = TextTable(), TextTable(KINDS)
     arrows = messages.arrows
     columns: dict[str, Iterable[int]] = {
         "departed": (arrow.departed for arrow in arrows),
@@ -380,7 +380,7 @@ def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) 
     """Return the anomalies with their times; those without a known time have -1."""
     listed: list[Json] = []
     for anomaly in anomalies:
-        span = span_of(anomaly, history) or Span(UNKNOWN, UNKNOWN, UNKNOWN)
+        span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
         listed.append(
             {
                 "kind": shortened(headline_of(anomaly).label.removeprefix("breaks: ")),
@@ -428,7 +428,7 @@ def payload_of(
     """
     began, end = run_span(data)
     evidence = evidence_of(data.verdict)
-    names = Texts()
+    names = TextTable()
     cluster = cluster_payload(data.cluster, data.history.faults, names, end)
     names.number(CLIENTS)
     messages = messages_payload(data.messages, names)

@@ -80,7 +80,7 @@ class RunSummary:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Filter:
+class RunFilter:
     """Conditions on runs.  A run must meet all that are not ``None``.
 
     Attributes:
@@ -101,7 +101,7 @@ class Filter:
     text: str | None = None
 
 
-EVERYTHING: Final = Filter()
+EVERYTHING: Final = RunFilter()
 
 
 class _Kind(Struct, frozen=True):
@@ -149,7 +149,7 @@ class RunIndex:
 
     def search(
         self,
-        which: Filter = EVERYTHING,
+        which: RunFilter = EVERYTHING,
         *,
         limit: int = -1,
         offset: int = 0,
@@ -168,7 +168,7 @@ class RunIndex:
         )
         return [_summary(row) for row in rows]
 
-    def count(self, which: Filter = EVERYTHING) -> int:
+    def count(self, which: RunFilter = EVERYTHING) -> int:
         condition, values = _condition(which)
         query = f"select count(*) from run where {condition}"  # noqa: S608  Our own words.
         return int(self._database.execute(query, values).fetchone()[0])
@@ -272,7 +272,7 @@ class RunIndex:
         return len(gone)
 
 
-def search_runs(root: Path, which: Filter = EVERYTHING, *, limit: int = -1) -> list[RunSummary]:
+def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -> list[RunSummary]:
     """Return the newest runs of the store at ``root`` that match, as they are now."""
     with closing(RunIndex(root)) as index:
         index.refresh()
@@ -422,12 +422,12 @@ def _summary(row: Iterable[object]) -> RunSummary:
     return RunSummary(**values)  # type: ignore[arg-type]  # As they were stored.
 
 
-def _condition(which: Filter) -> tuple[str, tuple[str, ...]]:
+def _condition(which: RunFilter) -> tuple[str, tuple[str, ...]]:
     parts = list(_conditions(which))
     return " and ".join(part for part, _ in parts) or "1", tuple(v for _, vs in parts for v in vs)
 
 
-def _conditions(which: Filter) -> Iterator[tuple[str, tuple[str, ...]]]:
+def _conditions(which: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
     for column in ("verdict", "workload", "campaign"):
         if (value := getattr(which, column)) is not None:
             yield f"{column} = ?", (value,)

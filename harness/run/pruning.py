@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.harness.errors import EnvironmentFailure
-from hearsay.harness.run.index import Filter, RunIndex, RunSummary
+from hearsay.harness.run.index import RunFilter, RunIndex, RunSummary
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.wall_clock import utc_now
 
@@ -20,7 +20,7 @@ ABANDONED_S: Final = 24 * 3600
 """A run without a verdict counts as under way until its files have not changed for this long."""
 
 
-def prune(root: Path, which: Filter, *, keep: int, size_max: int = 0) -> list[RunSummary]:
+def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list[RunSummary]:
     """Delete runs that ``which`` selects, the oldest first, and return them.
 
     Failed runs are deleted only if ``which`` asks for their verdict.  Runs in progress are never
@@ -51,7 +51,7 @@ def prune(root: Path, which: Filter, *, keep: int, size_max: int = 0) -> list[Ru
     return deleted
 
 
-def _can_go(directory: RunDirectory, run: RunSummary, which: Filter) -> bool:
+def _can_go(directory: RunDirectory, run: RunSummary, which: RunFilter) -> bool:
     if directory.verdict.exists():
         return run.verdict in ("valid", which.verdict)
     latest = max((file.st_mtime for file in directory.files()), default=0.0)

@@ -17,13 +17,13 @@ from hearsay.harness.driver.effects import (
     Dispatch,
     Effect,
     Finished,
-    HealAll,
+    HealCluster,
     Inject,
-    Journal,
     OpenClient,
     ProbeConnectivity,
     Undo,
     WaitUntil,
+    WriteEvent,
 )
 from hearsay.harness.driver.nemesis_steps import NemesisSteps
 from hearsay.harness.driver.settling import waits
@@ -44,7 +44,7 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Goal, Tim
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client import outcome_of
 
-NemesisStep: TypeAlias = Inject | Undo | HealAll | ProbeConnectivity | AwaitSettled
+NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
 LOOK_INTERVAL: Final = Nanos(100_000_000)
 """How long to wait between two checks whether the nodes agree."""
@@ -115,7 +115,7 @@ class SimulatedRun:
     def _obey(self, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
             match effect:
-                case Journal(event=event):
+                case WriteEvent(event=event):
                     self.events.append(event)
                 case Dispatch(process=process, call=call):
                     self._dispatch(process, call)
@@ -128,7 +128,7 @@ class SimulatedRun:
                 case CloseClient(process=process):
                     del self._clients[process]
                     self._cluster.close_client(_name(process))
-                case Inject() | Undo() | HealAll() | ProbeConnectivity() | AwaitSettled():
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.append(effect)
                     self._scheduler.at(self._now, self._take_steps)
                 case Finished(problem=problem):
@@ -178,7 +178,7 @@ class SimulatedRun:
     def _take_step(self, step: NemesisStep) -> None:
         driver = self._driver
         match step:
-            case Inject() | Undo() | HealAll():
+            case Inject() | Undo() | HealCluster():
                 _run(self._nemesis.take(step))
             case ProbeConnectivity():
                 problem = disconnection(self._cluster.nodes, self._cluster.statuses())

@@ -18,7 +18,7 @@ from starlette.routing import Route
 
 from hearsay.harness.campaign.summary import Summary, read_summary
 from hearsay.harness.errors import BadInput
-from hearsay.harness.run.index import WORDS, Filter, RunIndex, RunSummary
+from hearsay.harness.run.index import WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.harness.run.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
 from hearsay.harness.web.files import file_of, lines_of
 from hearsay.harness.web.guard import STORED_POLICY, Guard
@@ -33,7 +33,7 @@ CAMPAIGNS_MAX: Final = 200
 _STATIC: Final = {"hearsay.css": "text/css", "hearsay.js": "text/javascript"}
 _DIGITS_MAX: Final = 9
 """The most digits of a number in a query.  SQLite and ``int`` have limits, too."""
-_FILTERS: Final = tuple(Filter.__dataclass_fields__)
+_FILTERS: Final = tuple(RunFilter.__dataclass_fields__)
 
 
 def pages(root: Path) -> Starlette:
@@ -173,9 +173,9 @@ class _Site:
         return RunDirectory(self._root / name)
 
 
-def _filter(query: QueryParams) -> Filter:
+def _filter(query: QueryParams) -> RunFilter:
     """Return the filter that a query asks for; empty fields are ignored."""
-    return Filter(**{name: query[name] for name in _FILTERS if query.get(name)})
+    return RunFilter(**{name: query[name] for name in _FILTERS if query.get(name)})
 
 
 def _number(query: QueryParams, name: str) -> int:
@@ -186,7 +186,7 @@ def _number(query: QueryParams, name: str) -> int:
     return int(text)
 
 
-def _link(which: Filter, number: int) -> str:
+def _link(which: RunFilter, number: int) -> str:
     given = {name: value for name in _FILTERS if (value := getattr(which, name)) is not None}
     return "/?" + urlencode({**given, "page": number})
 

@@ -107,7 +107,7 @@ def page_of(run: RunDirectory) -> RunPage:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Row:
+class ComparisonRow:
     """One property of two runs.  ``differs`` tells whether the difference means something."""
 
     name: str
@@ -120,10 +120,10 @@ class Row:
 class Comparison:
     left: RunPage
     right: RunPage
-    configuration: tuple[Row, ...]
-    checks: tuple[Row, ...]
-    measured: tuple[Row, ...]
-    faults: tuple[Row, ...]
+    configuration: tuple[ComparisonRow, ...]
+    checks: tuple[ComparisonRow, ...]
+    measured: tuple[ComparisonRow, ...]
+    faults: tuple[ComparisonRow, ...]
 
 
 def compared(left: RunPage, right: RunPage) -> Comparison:
@@ -202,7 +202,7 @@ def _line(f: str, counts: Counts, latency: Latency | None) -> Measured:
 
 def _rows(
     left: Mapping[str, str], right: Mapping[str, str], meaning: Callable[[str], str]
-) -> tuple[Row, ...]:
+) -> tuple[ComparisonRow, ...]:
     """Return a row for each name on either side.
 
     ``meaning`` reduces a text to the part whose difference matters: latencies, for instance, differ
@@ -210,7 +210,7 @@ def _rows(
     """
     pairs = [(name, left.get(name, ""), right.get(name, "")) for name in {**left, **right}]
     return tuple(
-        Row(name=name, left=one, right=other, differs=meaning(one) != meaning(other))
+        ComparisonRow(name=name, left=one, right=other, differs=meaning(one) != meaning(other))
         for name, one, other in pairs
     )
 

@@ -89,7 +89,7 @@ class _Growing:
         return lines
 
 
-class Follower:
+class ProgressReader:
     """Reports the progress of a run, by reading what is new in its files."""
 
     def __init__(self, run: RunDirectory) -> None:
@@ -177,7 +177,7 @@ class Follower:
 
 async def events_of(run: RunDirectory) -> AsyncIterator[str]:
     """Yield a server-sent event whenever the progress has changed, until the run is over."""
-    follower, before = Follower(run), None
+    follower, before = ProgressReader(run), None
     while True:
         now = follower.look()
         if now != before:

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.source import BEGINNING, VALUE_MAX, Place, Progress, Source
+from hearsay.histories.formats.source import BEGINNING, VALUE_MAX, Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import Fault, spans, unfinished, values, without_comments
 
 LONG: Final = 2**21
@@ -42,7 +42,7 @@ class Documents:
     For ``usual`` see ``edn.values``.
     """
 
-    source: Source
+    source: TextFile
     usual: type[Struct] | None = None
 
     def chunks(self, progress: Progress = lambda _: None) -> Iterator[Chunk]:

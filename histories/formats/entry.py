@@ -17,7 +17,7 @@ sets keep the order of the file.  A map's key that is itself a list or a map bec
 PROCESS_MAX: Final = 2**62
 
 
-class Entry(Struct, frozen=True, kw_only=True, gc=False):
+class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     """An invocation, or the completion of one.
 
     Attributes:

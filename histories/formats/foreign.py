@@ -7,13 +7,13 @@ from typing import Final
 
 from hearsay.histories.formats import isolation, porcupine
 from hearsay.histories.formats.documents import Documents
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Form, Unreadable
 from hearsay.histories.formats.forms.transactions import LISTS, UsualOnLists
 from hearsay.histories.formats.jepsen import Jepsen, Strange, numbered
-from hearsay.histories.formats.logs import Log
+from hearsay.histories.formats.logs import LogFile
 from hearsay.histories.formats.operations import Assembled, assemble
-from hearsay.histories.formats.source import Place, Progress, Source
+from hearsay.histories.formats.source import Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import values
 
 _LOGS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
@@ -22,7 +22,7 @@ _WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page")
 
 
 def read_foreign(
-    source: Source, format_: str, form: Form, renamed: Mapping[str, str], progress: Progress
+    source: TextFile, format_: str, form: Form, renamed: Mapping[str, str], progress: Progress
 ) -> Assembled:
     """Read a history in any format of ``read.FORMATS`` that is not our own.
 
@@ -49,8 +49,10 @@ def read_foreign(
         raise Documents(source).too_deep() from error
 
 
-def _entries(documents: Documents, format_: str, jepsen: Jepsen, progress: Progress) -> list[Entry]:
-    """Return the clients' entries.  Raises ``Strange`` and the errors of ``Source``."""
+def _entries(
+    documents: Documents, format_: str, jepsen: Jepsen, progress: Progress
+) -> list[HistoryEntry]:
+    """Return the clients' entries.  Raises ``Strange`` and the errors of ``TextFile``."""
     source = documents.source
     match format_:
         case "porcupine-json":
@@ -67,11 +69,11 @@ def _entries(documents: Documents, format_: str, jepsen: Jepsen, progress: Progr
     return numbered(list(jepsen.entries(maps)))
 
 
-def _log(source: Source, format_: str) -> Log:
-    return Log(source, logged=format_ != "jepsen-text", mixed=format_ == "jepsen-log")
+def _log(source: TextFile, format_: str) -> LogFile:
+    return LogFile(source, logged=format_ != "jepsen-text", mixed=format_ == "jepsen-log")
 
 
-def _shown(source: Source, progress: Progress) -> Iterator[porcupine.Operation]:
+def _shown(source: TextFile, progress: Progress) -> Iterator[porcupine.Operation]:
     """Yield the operations that a page of Porcupine shows."""
     for number, line in enumerate(source.lines(progress)):
         if found := porcupine.PAGE_DATA.fullmatch(line):
@@ -84,7 +86,7 @@ def _shown(source: Source, progress: Progress) -> Iterator[porcupine.Operation]:
     raise Strange("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
 
 
-def _place(source: Source, format_: str, number: int, field: str) -> Place:
+def _place(source: TextFile, format_: str, number: int, field: str) -> Place:
     """Return where a field of the entry with this number is in the file."""
     if format_ in _LOGS:
         return _log(source, format_).place_of(number, field)

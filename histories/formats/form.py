@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias
 
 from hearsay.histories.call import Call, Outcome, functions_of
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 
 
 class Exchange(NamedTuple):
@@ -35,7 +35,7 @@ class LeftOut(NamedTuple):
 class Unreadable(Exception):
     """An entry does not fit the form.  ``field`` is the wrong field of the entry ("value", "f")."""
 
-    def __init__(self, problem: str, entry: Entry, field: str = "value") -> None:
+    def __init__(self, problem: str, entry: HistoryEntry, field: str = "value") -> None:
         super().__init__(problem)
         self.problem = problem
         self.entry = entry
@@ -73,7 +73,7 @@ class Form(Protocol):
     def vocabulary(self) -> Vocabulary:
         """Return the calls that this form produces."""
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Form:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
         """Return this form, adapted to a file after looking at all its entries.
 
         For example, only the whole file tells whether every value is a pair of a key and the value
@@ -85,7 +85,7 @@ class Form(Protocol):
                 nothing, as in Knossos.
         """
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         """Return the operations that a call stands for: one, or many for a drain.
 
         Args:

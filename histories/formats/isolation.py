@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.jepsen import Strange
 
 _STEP: Final = re.compile(
@@ -22,7 +22,7 @@ _STEP: Final = re.compile(
 _ABORTED: Final = "-1"
 
 
-def entries_of(lines: Iterable[str]) -> list[Entry]:
+def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
     """Return a completion for each transaction.  Raises ``Strange`` if a line is not a step."""
     transactions: dict[tuple[str, ...], list[list[Data]]] = {}
     first_lines: dict[tuple[str, ...], int] = {}
@@ -41,7 +41,7 @@ def entries_of(lines: Iterable[str]) -> list[Entry]:
         if f == "w":
             written.add((key, value))
     return [
-        Entry(
+        HistoryEntry(
             number=first_lines[name],
             process=int(name[0]),
             type="fail" if name[1] == _ABORTED else "ok",

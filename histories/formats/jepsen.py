@@ -16,7 +16,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.histories.formats.entry import PROCESS_MAX, Data, Entry
+from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
 from hearsay.histories.formats.forms.base import in_words
 
 NEMESIS: Final = "nemesis"
@@ -45,9 +45,9 @@ class Jepsen:
 
     renamed: Mapping[str, str]
     clients: dict[str, int] = field(default_factory=dict)
-    nemesis: list[Entry] = field(default_factory=list)
+    nemesis: list[HistoryEntry] = field(default_factory=list)
 
-    def entries(self, maps: Iterable[tuple[int, Data]]) -> Iterator[Entry]:
+    def entries(self, maps: Iterable[tuple[int, Data]]) -> Iterator[HistoryEntry]:
         """Yield the entries of clients; add those of the nemesis to ``nemesis``.
 
         Args:
@@ -59,7 +59,7 @@ class Jepsen:
         """
         renamed = self.renamed
         for number, entry in maps:
-            if isinstance(entry, Entry):
+            if isinstance(entry, HistoryEntry):
                 yield entry if entry.number == number else replace(entry, number=number)
                 continue
             if not isinstance(entry, dict):
@@ -78,7 +78,7 @@ class Jepsen:
                 raise Strange("the entry has no type" if kind is None else named, number, "type")
             if f is not None and type(f) is not str:
                 raise Strange("is not the name of a function", number, "f")
-            yield Entry(
+            yield HistoryEntry(
                 number=number,
                 process=process,
                 type=kind,
@@ -112,10 +112,10 @@ class Jepsen:
         return self.clients.setdefault(str(name), -1 - len(self.clients))
 
 
-def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> Entry:
+def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
     """Return an entry of the nemesis.  Nothing in it is an error, as no verdict depends on it."""
     time = entry.get("time")
-    return Entry(
+    return HistoryEntry(
         number=number,
         process=-1,
         type="info",
@@ -137,7 +137,7 @@ def _nanoseconds(time: Data) -> int | None:
     return int(time) if time.is_integer() else round(time * 1e9)
 
 
-def numbered(entries: list[Entry]) -> list[Entry]:
+def numbered(entries: list[HistoryEntry]) -> list[HistoryEntry]:
     """Give clients with negative numbers the next free numbers."""
     if min((entry.process for entry in entries), default=0) >= 0:
         return entries

@@ -20,7 +20,7 @@ from typing import Final, cast
 
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.jepsen import NEMESIS
-from hearsay.histories.formats.source import Place, Progress, Source
+from hearsay.histories.formats.source import Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import values
 
 _LOGGED: Final = r"\s*(?P<head>.*?\bjepsen\.util\b[\s:-]*)"
@@ -33,7 +33,7 @@ _BATCH: Final = 4096
 
 
 @dataclass(frozen=True, slots=True)
-class Log:
+class LogFile:
     """A file with one entry per line.
 
     Attributes:
@@ -41,7 +41,7 @@ class Log:
         mixed: Whether other lines appear between entries.
     """
 
-    source: Source
+    source: TextFile
     logged: bool = False
     mixed: bool = False
 

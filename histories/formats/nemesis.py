@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.forms.base import in_words
 from hearsay.histories.formats.times import Times
 from hearsay.histories.history import FaultWindow
@@ -38,10 +38,10 @@ class _Fault:
     ``told`` is the latest entry about its beginning, ``undone`` the latest one about its end.
     """
 
-    begun: Entry
+    begun: HistoryEntry
     began: Nanos
-    told: Entry
-    undone: Entry | None = None
+    told: HistoryEntry
+    undone: HistoryEntry | None = None
     ended: Nanos | None = None
 
     @property
@@ -55,7 +55,7 @@ class _Fault:
 
 
 def faults_of(
-    nemesis: Sequence[Entry], clients: Sequence[Entry], times: Times
+    nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
 ) -> tuple[FaultWindow, ...]:
     """Return the faults that the entries of a nemesis record, in the order in which they began.
 
@@ -68,7 +68,7 @@ def faults_of(
         return ()
     faults: list[_Fault] = []
     latest = Nanos(max(times.of))
-    before: Entry | None = None
+    before: HistoryEntry | None = None
     for entry, now in zip(nemesis, _moments(nemesis, clients, times), strict=True):
         latest = max(latest, now)
         ended = [
@@ -91,7 +91,9 @@ def faults_of(
     return tuple(_window(fault, latest) for fault in faults)
 
 
-def _moments(nemesis: Sequence[Entry], clients: Sequence[Entry], times: Times) -> Iterator[Nanos]:
+def _moments(
+    nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
+) -> Iterator[Nanos]:
     """Yield when each entry of the nemesis happened, on the clock of ``times``."""
     numbers = [entry.number for entry in clients]
     for entry in nemesis:

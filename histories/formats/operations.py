@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.call import Indeterminate
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Form, LeftOut, Unreadable
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import Times, times_of
@@ -30,10 +30,10 @@ class Assembled(NamedTuple):
 
 
 def assemble(
-    entries: Sequence[Entry],
+    entries: Sequence[HistoryEntry],
     form: Form,
     *,
-    nemesis: Sequence[Entry] = (),
+    nemesis: Sequence[HistoryEntry] = (),
     nil_is_absent: bool = False,
     in_order: bool = True,
 ) -> Assembled:
@@ -69,11 +69,13 @@ def assemble(
     return Assembled(History(ops, faults), tuple(left_out.items()), note, times.measured)
 
 
-_Span: TypeAlias = tuple[int, int, int, Entry, Entry | None]
+_Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
 """A call: when it began, its position in the file, when it ended, and its two entries."""
 
 
-def _calls(entries: Sequence[Entry], times: Sequence[int], left_out: Counter[str]) -> list[_Span]:
+def _calls(
+    entries: Sequence[HistoryEntry], times: Sequence[int], left_out: Counter[str]
+) -> list[_Span]:
     """Pair completions with invocations."""
     calling: dict[int, int] = {}
     spans: list[_Span] = []
@@ -101,7 +103,7 @@ def _calls(entries: Sequence[Entry], times: Sequence[int], left_out: Counter[str
     return spans
 
 
-def _lone_completions(entries: Sequence[Entry], times: Times) -> list[_Span]:
+def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Span]:
     """Make a call of each completion in a file without invocations.
 
     The call began at some time after the previous one of its process had ended.  If the file has no

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.forms.base import in_words, is_integer
 from hearsay.histories.formats.jepsen import Strange, numbered
 
@@ -101,7 +101,7 @@ def operations_on(page: Data, line: int) -> Iterator[Operation]:
             yield Operation(line, client, begin, end, f, key, asked, answered, error)
 
 
-def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> list[Entry]:
+def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> list[HistoryEntry]:
     """Return two entries for each operation, in the order of the calls.
 
     Some programs record client 0 for every call, but a process can make only one call at a time.
@@ -109,7 +109,7 @@ def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> l
     """
     listed = sorted(operations, key=lambda operation: operation.called)
     overlapping = _overlapping(listed)
-    entries: list[Entry] = []
+    entries: list[HistoryEntry] = []
     for at, each in enumerate(listed):
         f = renamed.get(each.f, each.f)
         process = -1 - at if each.client in overlapping or each.client < 0 else each.client
@@ -118,7 +118,7 @@ def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> l
             answered, error = None, ""
         maybe = any(word in error.lower() for word in _UNKNOWN)
         kind = "info" if maybe else "fail" if error else "ok"
-        asked = Entry(
+        asked = HistoryEntry(
             number=each.number,
             process=process,
             type="invoke",

@@ -17,7 +17,7 @@ from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.foreign import read_foreign
 from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.source import BEGINNING, Place, Progress, Source, file_of
+from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, file_of
 from hearsay.histories.formats.syntax.edn import Fault, spans
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
@@ -84,7 +84,7 @@ def read_history(
         MalformedHistory: The file has none of these formats, or is broken.  The error has the file,
             the line, and if they are known the column and the field.
     """
-    source = Source(file_of(path))
+    source = TextFile(file_of(path))
     beginning = source.beginning(_LOOKED_AT)
     chosen = format or _format_of(source, beginning)
     match chosen:
@@ -106,14 +106,14 @@ def opening_of(path: Path) -> Opened | None:
     Raises:
         UnreadableHistory: The file cannot be opened or read.
     """
-    line, _, _ = Source(file_of(path)).beginning(_LOOKED_AT).partition("\n")
+    line, _, _ = TextFile(file_of(path)).beginning(_LOOKED_AT).partition("\n")
     try:
         return msgspec.json.decode(line, type=Opened)
     except msgspec.DecodeError:
         return None
 
 
-def _format_of(source: Source, beginning: str) -> str:
+def _format_of(source: TextFile, beginning: str) -> str:
     """Return the format of a file that begins with these characters."""
     start = beginning.lstrip(" \t\r\n")
     if not start:
@@ -149,7 +149,7 @@ _BEGINNINGS: Final = tuple(
 """How the files of each format begin; the first pattern that matches decides."""
 
 
-def _journal(source: Source, progress: Progress) -> Reading:
+def _journal(source: TextFile, progress: Progress) -> Reading:
     """Read a journal of our own; a large one goes to columns without an object for each event."""
     if source.is_packed():
         return _packed_journal(source, progress)
@@ -167,14 +167,14 @@ def _journal(source: Source, progress: Progress) -> Reading:
         raise _with_column(error, source) from error
 
 
-def _packed_journal(source: Source, progress: Progress) -> Reading:
+def _packed_journal(source: TextFile, progress: Progress) -> Reading:
     """Unpack a journal into a temporary directory, and read it there."""
     with TemporaryDirectory() as directory:
         path = Path(directory) / "journal.jsonl"
         with path.open("w", encoding="utf-8") as stream:
             stream.writelines(source.pieces(progress))
         try:
-            return _journal(Source(path), lambda _: None)
+            return _journal(TextFile(path), lambda _: None)
         except MalformedHistory as error:
             raise MalformedHistory(
                 error.problem,
@@ -185,7 +185,7 @@ def _packed_journal(source: Source, progress: Progress) -> Reading:
             ) from error
 
 
-def _with_column(error: MalformedHistory, source: Source) -> MalformedHistory:
+def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
     """Return the same error with the column of its field."""
     if error.line is None:
         return error

@@ -75,7 +75,7 @@ def file_of(path: Path) -> Path:
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class TextFile:
     """A file of text in UTF-8, perhaps compressed with gzip."""
 
     path: Path

@@ -17,7 +17,7 @@ from itertools import accumulate, islice
 from operator import le
 from typing import Final
 
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 
@@ -45,7 +45,7 @@ class Times:
     note: str
 
 
-def times_of(entries: Sequence[Entry], *, in_order: bool = True) -> Times:
+def times_of(entries: Sequence[HistoryEntry], *, in_order: bool = True) -> Times:
     """Return when the entries happened.
 
     ``in_order`` says whether the order of the entries means anything; otherwise only their times
@@ -85,7 +85,7 @@ def times_of(entries: Sequence[Entry], *, in_order: bool = True) -> Times:
     return _mended(entries, told, in_order=in_order)
 
 
-def _mended(entries: Sequence[Entry], told: list[int], *, in_order: bool) -> Times:
+def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool) -> Times:
     """Return times that fit the order of the entries, which ``told`` contradicts."""
     own = _in_order_of_processes(entries, told)
     if not in_order:
@@ -102,7 +102,7 @@ def _mended(entries: Sequence[Entry], told: list[int], *, in_order: bool) -> Tim
     return Times(_widened(entries, own, latest), measured=True, note="")
 
 
-def _in_order_of_processes(entries: Sequence[Entry], times: Sequence[int]) -> list[int]:
+def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
     """Return times that never go back within a process."""
     last: dict[int, int] = {}
     mended: list[int] = []
@@ -125,7 +125,9 @@ def _in_order_of_processes(entries: Sequence[Entry], times: Sequence[int]) -> li
     return mended
 
 
-def _widened(entries: Sequence[Entry], own: Sequence[int], latest: Sequence[int]) -> list[int]:
+def _widened(
+    entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
+) -> list[int]:
     """Return times by which a call precedes another only if both order and times say so.
 
     An invocation moves back to the earliest time that is written from there on, a completion

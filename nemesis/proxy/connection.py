@@ -26,7 +26,7 @@ from hearsay.nemesis.proxy.endpoint import Endpoint
 from hearsay.nemesis.proxy.gate import READ_MAX, Gate
 from hearsay.nemesis.proxy.http2 import RelayError
 from hearsay.nemesis.proxy.lines import LineRelay
-from hearsay.nemesis.proxy.relay import Relay
+from hearsay.nemesis.proxy.relay import ConnectionRelay
 
 Address: TypeAlias = tuple[str, int]
 
@@ -267,7 +267,7 @@ class Connection:
         scratch: memoryview,
         on_end: Callable[[Connection], None],
         *,
-        relay: Relay | LineRelay | None = None,
+        relay: ConnectionRelay | LineRelay | None = None,
     ) -> None:
         loop = asyncio.get_running_loop()
         self._on_end: Callable[[Connection], None] | None = on_end

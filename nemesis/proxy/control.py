@@ -25,7 +25,7 @@ from hearsay.system_under_test.conditions import (
     Flapping,
     HalfOpen,
     Meddled,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -276,7 +276,7 @@ class ProxyLayer:
             case Cut():
                 for proxy in carrying:
                     proxy.drop_held()
-            case Refused() | Crowded():
+            case Refusing() | Crowded():
                 for proxy in carrying:
                     proxy.thin_out()
             case HalfOpen():

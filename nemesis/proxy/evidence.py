@@ -18,7 +18,7 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -74,7 +74,7 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
     match condition:
         case Cut() | Flapping():
             return "bytes_dropped", "connections_unheard"
-        case Refused() | Crowded():
+        case Refusing() | Crowded():
             return "connections_refused", "connections_broken"
         case Slow() | Throttled():
             return ("bytes_delayed",)

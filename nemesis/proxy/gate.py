@@ -14,7 +14,7 @@ from hearsay.system_under_test.conditions import (
     Flapping,
     HalfOpen,
     Meddled,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -143,7 +143,7 @@ class Gate:
             match condition:
                 case Cut():
                     self.cut = True
-                case Refused():
+                case Refusing():
                     refused = True
                 case Crowded(connections_max=most):
                     self.connections_max = min(most, self.connections_max or most)

@@ -58,7 +58,7 @@ COPY: Final = 1 << 62
 """The relay numbers its copies of calls from this value upward."""
 
 
-class Messages:
+class MessageSplitter:
     """A buffer that splits the data of a stream into messages."""
 
     def __init__(self) -> None:

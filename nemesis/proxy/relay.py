@@ -41,7 +41,7 @@ from hearsay.nemesis.proxy.http2 import (
     Outflow,
     Reset,
 )
-from hearsay.nemesis.proxy.messages import COPY, InnerCall, Messages, Multiplexed, framed
+from hearsay.nemesis.proxy.messages import COPY, InnerCall, MessageSplitter, Multiplexed, framed
 from hearsay.system_under_test.conditions import (
     OVERTAKEN_MAX_NS,
     Fate,
@@ -83,8 +83,8 @@ class _Call:
 class _Shared:
     """The state of a stream whose messages hold many calls."""
 
-    requests: Messages = field(default_factory=Messages)
-    replies: Messages = field(default_factory=Messages)
+    requests: MessageSplitter = field(default_factory=MessageSplitter)
+    replies: MessageSplitter = field(default_factory=MessageSplitter)
     replies_lost: set[int] = field(default_factory=set)
     """The numbers of calls that are executed but not answered."""
 
@@ -99,7 +99,7 @@ class _Waiting:
     go: Callable[[], None]
 
 
-class Relay:
+class ConnectionRelay:
     """The relay of one connection.
 
     ``forward`` is the link of its requests, ``backward`` that of its replies.  The connection sends

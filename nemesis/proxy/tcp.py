@@ -11,7 +11,7 @@ from hearsay.nemesis.proxy.gate import READ_MAX, Gate
 from hearsay.nemesis.proxy.lines import LineRelay
 from hearsay.nemesis.proxy.listener import Listener
 from hearsay.nemesis.proxy.messages import Multiplexed
-from hearsay.nemesis.proxy.relay import Relay
+from hearsay.nemesis.proxy.relay import ConnectionRelay
 
 
 class Proxy:
@@ -165,11 +165,11 @@ class Proxy:
             return
         if silent:
             (forward if forward.cut else backward).counts.connections_unheard += 1
-        relay: Relay | LineRelay | None = None
+        relay: ConnectionRelay | LineRelay | None = None
         if self._has_lines:
             relay = LineRelay(forward, backward)
         elif forward.calls or backward.calls:
-            relay = Relay(forward, backward, self._multiplexed)
+            relay = ConnectionRelay(forward, backward, self._multiplexed)
         connection = Connection(
             accepted, forward, backward, self._scratch, self._forget, relay=relay
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import IntEnum
 
 
-class ExitCode(IntEnum):
+class ChildExitCode(IntEnum):
     """The exit code of a process of ours."""
 
     STOPPED = 0

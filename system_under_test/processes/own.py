@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from hearsay.system_under_test.processes.errors import ExitCode, LiveError
+from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36
@@ -53,7 +53,7 @@ def say_ready(**fields: object) -> None:
     sys.stdout.flush()
 
 
-def fail(error: Exception, code: ExitCode) -> ExitCode:
+def fail(error: Exception, code: ChildExitCode) -> ChildExitCode:
     """Print the error that ends this process on stderr; return ``code``."""
     sys.stderr.write(f"{error}\n")
     return code

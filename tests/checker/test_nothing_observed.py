@@ -15,7 +15,7 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
-from hearsay.harness.judging.question import Asked, question_of
+from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.call import (
     Append,
     Call,
@@ -61,7 +61,7 @@ def checkers() -> Iterator[tuple[str, Checker]]:
             if condition is Condition.SEQUENTIAL or has_values(model):
                 yield f"{condition.value} {name}", WeakerChecker(model, condition)
     for name in PEERS:
-        for checker in question_of(Asked(workload=name)).checkers:
+        for checker in question_of(CheckOptions(workload=name)).checkers:
             yield f"history of {name}", checker
     for name, workload in WORKLOADS.items():
         for checker in workload.checkers():
@@ -121,7 +121,7 @@ def is_foreign(checker: Checker, exchange: tuple[Call, Outcome]) -> bool:
 
 @pytest.mark.parametrize("name", dict.fromkeys((*WORKLOADS, *PEERS)))
 def test_the_calls_of_another_workload_are_never_valid(name: str) -> None:
-    question = question_of(Asked(workload=name))
+    question = question_of(CheckOptions(workload=name))
     known = question.form.vocabulary
     for call in CALLS:
         if known.knows(call) or known.steps.issuperset(functions_of(call)):

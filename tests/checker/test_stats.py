@@ -129,7 +129,7 @@ def test_what_transactions_read_counts_as_read() -> None:
     history = parse_history(
         """
         0: txn { append x 1; read x } -> [1]  [1, 3]
-        1: txn { append x 2 }: done           [2, 4]
+        1: txn { append x 2 }: ok             [2, 4]
         """
     )
     verdict = VacuityChecker().check(history, Budget())

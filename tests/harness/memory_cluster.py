@@ -42,7 +42,7 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import Nanos, ProcessId
 from hearsay.histories.pairing import pair
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
     LogEntries,
@@ -55,9 +55,9 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
-    Applied,
     Command,
     Entry,
+    Executed,
     Increment,
     LogIndex,
     Term,
@@ -249,14 +249,14 @@ class _Cluster:
                 if self._errs(Defect.READS_OLD):
                     machine = self._state(self._age)
                 reply = Values(LogIndex(len(self._log)), consistency, machine.read(keys))
-                return outcome_of(call, Answered(reply))
+                return outcome_of(call, CallAnswered(reply))
             case ReadLog(first=first, entries_max=most):
                 entries = self._local(process).raw_entries(first, most)
-                return outcome_of(call, Answered(LogEntries(entries, LogIndex(len(self._log)))))
+                return outcome_of(call, CallAnswered(LogEntries(entries, LogIndex(len(self._log)))))
             case Execute(commands=commands):
                 if not self._lends and isinstance(call, Transfer) and self._is_poor(call):
                     return Failed("not enough funds")
-                return outcome_of(call, Answered(self._answer(call, commands)))
+                return outcome_of(call, CallAnswered(self._answer(call, commands)))
             case _:
                 assert_never(request)
 
@@ -267,7 +267,7 @@ class _Cluster:
                 self._state(age).read((step.key,))[0]
                 for age, step in zip(ages, call.micro, strict=True)
             ]
-            return Results(ORIGIN, (Applied(tuple(seen)),))
+            return Results(ORIGIN, (Executed(tuple(seen)),))
         if self._errs(Defect.REPEATS):
             self._write(commands)
         if self._errs(Defect.LOSES):

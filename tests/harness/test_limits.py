@@ -11,7 +11,7 @@ import typer
 
 from hearsay.harness.cli.main import app
 from hearsay.harness.errors import BadInput
-from hearsay.harness.limits import SEEDS_MAX, Limit, check_number, not_one_of, seeds_of
+from hearsay.harness.limits import SEEDS_MAX, AllowedRange, check_number, not_one_of, seeds_of
 
 WHOLE: tuple[Any, ...] = (int, int | None)
 NUMBERS: tuple[Any, ...] = (*WHOLE, float, float | None)
@@ -52,7 +52,7 @@ def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() 
     ],
 )
 def test_a_limit_says_what_is_wrong(value: float, problem: str | None) -> None:
-    assert Limit(0, 100, " s", above=True).problem(value) == problem
+    assert AllowedRange(0, 100, " s", above=True).problem(value) == problem
 
 
 def test_a_number_without_a_limit_of_its_own_has_64_bits() -> None:

@@ -17,15 +17,15 @@ from hearsay.checker.models.catalogue import MODELS
 from hearsay.harness.cli.inspecting.check import FileOptions, check_file
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.judging.question import CONDITIONS, Asked
+from hearsay.harness.judging.question import CONDITIONS, CheckOptions
 from hearsay.histories.errors import HistoryError
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 
 QUESTIONS: Final = (
-    *(Asked(model=name) for name in MODELS),
-    *(Asked(workload=name) for name in dict.fromkeys((*WORKLOADS, *PEERS))),
-    *(Asked(model="register", condition=condition) for condition in CONDITIONS),
+    *(CheckOptions(model=name) for name in MODELS),
+    *(CheckOptions(workload=name) for name in dict.fromkeys((*WORKLOADS, *PEERS))),
+    *(CheckOptions(model="register", condition=condition) for condition in CONDITIONS),
 )
 
 CALLS: Final = (
@@ -78,7 +78,7 @@ def histories() -> Iterator[str]:
 @pytest.mark.parametrize(
     "asked", QUESTIONS, ids=lambda asked: f"{asked.model or asked.workload}-{asked.condition}"
 )
-def test_nothing_observed_is_never_valid(asked: Asked, tmp_path: Path) -> None:
+def test_nothing_observed_is_never_valid(asked: CheckOptions, tmp_path: Path) -> None:
     judged = 0
     for text in histories():
         path = tmp_path / "history.edn"
@@ -94,38 +94,41 @@ def test_nothing_observed_is_never_valid(asked: Asked, tmp_path: Path) -> None:
 
 ALONE: Final = {
     "the first snapshot, which tells the total": (
-        Asked(workload="bank"),
+        CheckOptions(workload="bank"),
         "1: txn { read a; read b } -> 5 | 6 [2, 3]",
     ),
-    "one identifier": (Asked(workload="unique-ids"), "0: generate-id g -> 1 [0, 1]"),
+    "one identifier": (CheckOptions(workload="unique-ids"), "0: generate-id g -> 1 [0, 1]"),
     "one identifier, judged by its model": (
-        Asked(model="unique-ids"),
+        CheckOptions(model="unique-ids"),
         "0: generate-id g -> 1 [0, 1]",
     ),
     "one number of each counter": (
-        Asked(workload="monotonic"),
+        CheckOptions(workload="monotonic"),
         "0: read a -> 5 [0, 1]\n0: read b -> 6 [2, 3]",
     ),
     "one snapshot of a group": (
-        Asked(workload="long-fork"),
+        CheckOptions(workload="long-fork"),
         "0: txn { read a; read b } -> 1 | nil [0, 1]",
     ),
-    "one call of a session": (Asked(workload="session-guarantees"), "0: read s -> [] [0, 1]"),
+    "one call of a session": (
+        CheckOptions(workload="session-guarantees"),
+        "0: read s -> [] [0, 1]",
+    ),
     "values of which the history has no write": (
-        Asked(workload="rw-register"),
+        CheckOptions(workload="rw-register"),
         "0: txn { read a } -> 7 [0, 1]\n0: txn { read a } -> 8 [2, 3]",
     ),
-    "whatever was read first": (Asked(initial="unknown"), "0: read a -> 5 [0, 1]"),
+    "whatever was read first": (CheckOptions(initial="unknown"), "0: read a -> 5 [0, 1]"),
     "what the user said": (
-        Asked(workload="unique-ids", initial="[1, 2]"),
+        CheckOptions(workload="unique-ids", initial="[1, 2]"),
         "0: generate-id g: failed (down) [0, 1]",
     ),
     "anything, as somebody writes": (
-        Asked(model="register", condition="safe"),
+        CheckOptions(model="register", condition="safe"),
         "0: write a 1 [0, 9]\n1: read a -> 7 [2, 3]",
     ),
     "the first read of each process": (
-        Asked(model="register", condition="monotonic-reads"),
+        CheckOptions(model="register", condition="monotonic-reads"),
         "0: write a 1 [0, 1]\n1: read a -> 1 [2, 3]",
     ),
 }

@@ -14,13 +14,13 @@ from hearsay.harness.driver.effects import (
     Dispatch,
     Effect,
     Finished,
-    HealAll,
+    HealCluster,
     Inject,
-    Journal,
     OpenClient,
     ProbeConnectivity,
     Undo,
     WaitUntil,
+    WriteEvent,
 )
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
@@ -113,7 +113,7 @@ class Run:
             assert not (self.effects and isinstance(self.effects[-1][1], Finished))
             self.effects.append((self.now, effect))
             match effect:
-                case Journal() | Finished():  # The most frequent ones come first.
+                case WriteEvent() | Finished():  # The most frequent ones come first.
                     pass
                 case WaitUntil(time=time):
                     self.wake_at = time
@@ -127,8 +127,8 @@ class Run:
                 case CloseClient(process=process):
                     del self.open[process]
                     self.closed += 1
-                case Inject() | Undo() | HealAll() | ProbeConnectivity() | AwaitSettled():
-                    if self.confirms_heal or not isinstance(effect, HealAll):
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
+                    if self.confirms_heal or not isinstance(effect, HealCluster):
                         self.nemesis_free = Nanos(
                             max(self.nemesis_free, self.now) + self.confirm_after
                         )
@@ -146,7 +146,7 @@ class Run:
                     return self.driver.injected(fault, "kill", ("n0",), "", self.now)
                 case Undo(fault=fault):
                     return self.driver.undone(fault, "restarted", self.now)
-                case HealAll():
+                case HealCluster():
                     return self.driver.healed("healed", self.now)
                 case ProbeConnectivity():
                     problem = None if self.connected(self.now) else "n1 does not answer"
@@ -162,7 +162,7 @@ class Run:
 
     @property
     def events(self) -> list[Event]:
-        return [effect.event for _, effect in self.effects if isinstance(effect, Journal)]
+        return [effect.event for _, effect in self.effects if isinstance(effect, WriteEvent)]
 
     @property
     def invoked(self) -> list[Invoked]:

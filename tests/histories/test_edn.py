@@ -15,7 +15,7 @@ from hearsay.histories.formats import source
 from hearsay.histories.formats.documents import Documents
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.forms.base import in_edn
-from hearsay.histories.formats.source import Place, Source
+from hearsay.histories.formats.source import Place, TextFile
 from hearsay.histories.formats.syntax.edn import DEPTH_MAX, Fault, spans, values
 from hearsay.histories.formats.syntax.edn_kernel import in_json
 
@@ -163,7 +163,7 @@ def test_a_file_is_read_piece_by_piece_with_the_same_places(
     monkeypatch.setattr(source, "PIECE", piece)
     path = tmp_path / "history.edn"
     path.write_text(ENTRIES, encoding="utf-8-sig")
-    documents = Documents(Source(path))
+    documents = Documents(TextFile(path))
     assert [value for _, value in documents.maps()] == [
         {"f": "read", "value": {"a": 1}},
         {"f": "}\n {", "value": [{"b": 2}, {"c": 3}]},
@@ -182,4 +182,4 @@ def test_a_value_without_end_is_refused_before_it_fills_the_memory(
     path = tmp_path / "history.edn"
     path.write_text('{:f :read}\n{:f "' + "x" * 5000)
     with pytest.raises(MalformedHistory, match=r"line 2, column 1: a value is longer than 1,000"):
-        list(Documents(Source(path)).maps())
+        list(Documents(TextFile(path)).maps())

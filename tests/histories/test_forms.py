@@ -30,7 +30,7 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, Form, LeftOut, Reading, Unreadable
 from hearsay.histories.formats.forms.absent import NilIsAbsent
 from hearsay.histories.formats.forms.banks import Banks
@@ -53,7 +53,9 @@ Asked = tuple[str, Data, str, Data]
 def readings(form: Form, *calls: Asked, final: Iterable[int] = ()) -> list[Reading]:
     """Read these calls, made one after the other by process 0."""
     entries = [
-        Entry(number=2 * at + end, process=0, type=kind, f=f, value=value, final=at in set(final))
+        HistoryEntry(
+            number=2 * at + end, process=0, type=kind, f=f, value=value, final=at in set(final)
+        )
         for at, (f, given, ended, answered) in enumerate(calls)
         for end, (kind, value) in enumerate((("invoke", given), (ended, answered)))
     ]

@@ -156,7 +156,7 @@ def test_columns_tell_types_apart_and_are_read_only() -> None:
 def test_columns_hold_what_each_call_brings() -> None:
     history = parse_history(
         """
-        0: append l 7: done              [1, 2]
+        0: append l 7: ok                [1, 2]
         0: read l -> [7]                 [3, 4]
         0: dequeue q: nothing            [5, 6]
         0: increment c 7 -> 9            [7, 8]

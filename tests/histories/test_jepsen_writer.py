@@ -110,7 +110,7 @@ def test_a_violation_survives(tmp_path: Path) -> None:
 
 
 def test_fencing_tokens_survive(tmp_path: Path) -> None:
-    history = parse_history("0: acquire x 0 -> 7 [0, 1]\n0: release x 0: done [2, 3]")
+    history = parse_history("0: acquire x 0 -> 7 [0, 1]\n0: release x 0: ok [2, 3]")
     again = read_back(history, tmp_path / "history.edn", Locks()).history
     assert [(op.call, op.outcome) for op in again.ops] == [
         (op.call, op.outcome) for op in history.ops

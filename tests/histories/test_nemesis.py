@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import times_of
 
 Told = tuple[int, str, Data]
 
 
-def clients(*, are_timed: bool = True) -> list[Entry]:
+def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
     """Return the entries of one client, which calls or is answered every 10 ns."""
     return [
-        Entry(
+        HistoryEntry(
             number=10 * place,
             process=0,
             type="ok" if place % 2 else "invoke",
@@ -28,7 +28,7 @@ def clients(*, are_timed: bool = True) -> list[Entry]:
 def faults(*told: Told, are_timed: bool = True) -> list[tuple[str, int, int]]:
     """Return kind, beginning and end of the faults that a nemesis tells of."""
     nemesis = [
-        Entry(number=time, process=-1, type="info", f=f, value=value, time=time)
+        HistoryEntry(number=time, process=-1, type="info", f=f, value=value, time=time)
         for time, f, value in told
     ]
     entries = clients(are_timed=are_timed)
@@ -68,10 +68,10 @@ def test_without_times_the_order_of_the_file_tells() -> None:
 
 
 def test_nodes_and_words_are_those_of_the_nemesis() -> None:
-    told = Entry(
+    told = HistoryEntry(
         number=5, process=-1, type="info", f="kill", value={"n1": "killed", "n2": "killed"}
     )
-    undone = Entry(number=15, process=-1, type="info", f="start", value="all started")
+    undone = HistoryEntry(number=15, process=-1, type="info", f="start", value="all started")
     entries = clients()
     (fault,) = faults_of([told, undone], entries, times_of(entries))
     assert fault.nodes == ("n1", "n2")

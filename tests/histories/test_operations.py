@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Append, Dequeue, Enqueue, Read, Txn, Write
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.formats.forms.containers import Queues
 from hearsay.histories.formats.forms.registers import Registers
@@ -21,11 +21,11 @@ from hearsay.histories.op import FOREVER
 Said = tuple[int, str, str, Data]
 
 
-def entries(*told: Said, times: Iterable[int | None] = ()) -> list[Entry]:
+def entries(*told: Said, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
     """Make entries from a process, type, function and value each."""
     given = dict(enumerate(times))
     return [
-        Entry(number=at, process=process, type=kind, f=f, value=value, time=given.get(at))
+        HistoryEntry(number=at, process=process, type=kind, f=f, value=value, time=given.get(at))
         for at, (process, kind, f, value) in enumerate(told)
     ]
 

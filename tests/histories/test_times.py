@@ -8,15 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.formats.times import SLACK_NS, times_of
 
 
-def entries(*told: tuple[int, str, int | None]) -> list[Entry]:
+def entries(*told: tuple[int, str, int | None]) -> list[HistoryEntry]:
     """Make entries from a process, type and time each."""
     return [
-        Entry(number=at, process=process, type=kind, f="read", time=time)
+        HistoryEntry(number=at, process=process, type=kind, f="read", time=time)
         for at, (process, kind, time) in enumerate(told)
     ]
 

@@ -36,7 +36,7 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     Weather,
     name_of,
@@ -290,7 +290,7 @@ async def test_a_shape_says_what_is_so_on_its_links() -> None:
 @pytest.mark.parametrize(
     ("condition", "of_clients"),
     [
-        (Refused(), True),
+        (Refusing(), True),
         (Meddled(Meddling.DROP_REPLY), True),
         (Meddled(Meddling.DUPLICATE), False),
         (Weather(loss=0.1), True),
@@ -318,7 +318,7 @@ async def test_a_condition_that_the_system_cannot_suffer_is_refused_with_its_rea
     ):
         with pytest.raises(UnsupportedFault, match="all is encrypted"):
             check_supported([fault], Encrypted())
-    check_supported([Impair(All(), Refused()), Isolate(Leader())], Encrypted())
+    check_supported([Impair(All(), Refusing()), Isolate(Leader())], Encrypted())
 
 
 async def test_a_reset_breaks_all_connections_of_a_node_once() -> None:

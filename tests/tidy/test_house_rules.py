@@ -13,7 +13,7 @@ import typer
 from hearsay.harness.cli.main import app
 from hearsay.workloads.catalogue import WORKLOADS, options
 from tests.tidy.committed import unwanted
-from tests.tidy.source_tree import nodes, python_files, relative
+from tests.tidy.source_tree import nodes, parsed, python_files, relative
 
 FILE_LINES_MAX = 600
 FUNCTION_LINES_MAX = 70
@@ -47,6 +47,8 @@ EXEMPT = {
     ("harness/wall_clock.py", "datetime.now"): "names run directories",
     ("harness/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
 }
+# Each file here stands by itself, as a user's would.
+MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "harness/systems/bundled/")
 # Docstrings of functions, summaries of commands and the help of switches begin with one of these.
 VERBS = frozenset(Path(__file__).with_name("verbs.txt").read_text(encoding="utf-8").split())
 # The help of an option that begins with one of these is a fragment: it leans on something unsaid.
@@ -143,6 +145,18 @@ def test_house_rules_hold() -> None:
         for problem in _problems(relative(path), path.read_text(encoding="utf-8"), nodes(path))
     ]
     assert found == []
+
+
+def test_different_classes_have_different_names() -> None:
+    defined: dict[tuple[bool, str], list[str]] = {}
+    for path in python_files():
+        file = relative(path)
+        if not file.startswith(MAY_REPEAT_NAMES):
+            for node in parsed(path).body:
+                if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
+                    # Our cluster knows nothing of the harness, so it has its own Append and Node.
+                    defined.setdefault(("/gossip_raft/" in file, node.name), []).append(file)
+    assert {name: files for (_, name), files in defined.items() if len(files) > 1} == {}
 
 
 def test_a_planted_problem_is_seen() -> None:

@@ -31,12 +31,12 @@ from hearsay.histories.call import (
 )
 from hearsay.system_under_test.gossip_raft.core import types as core
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     Ending,
     Execute,
-    Refused,
     Request,
-    TimedOut,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -48,13 +48,13 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
-    Applied,
     Cas,
     Entry,
+    Executed,
     LogIndex,
+    Refused,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.core.types import Refused as Rejected
 from hearsay.workloads.catalogue import WORKLOADS, workload
 from hearsay.workloads.client import outcome_of, request_of
 from hearsay.workloads.errors import UnknownWorkload, UnsupportedCall
@@ -65,12 +65,12 @@ PUT = Put("x", 7, 2)
 SEND, POLL = Txn("", (Send("x", 7),)), Txn("", (Poll("x", 1), Poll("y")))
 
 
-def results(*results: Applied | Rejected) -> Answered:
-    return Answered(Results(ORIGIN, results))
+def results(*results: Executed | Refused) -> CallAnswered:
+    return CallAnswered(Results(ORIGIN, results))
 
 
-def values(*values: core.Value) -> Answered:
-    return Answered(Values(LogIndex(3), Consistency.LINEARIZABLE, values))
+def values(*values: core.Value) -> CallAnswered:
+    return CallAnswered(Values(LogIndex(3), Consistency.LINEARIZABLE, values))
 
 
 REQUESTS: list[tuple[Call, Request]] = [
@@ -95,36 +95,36 @@ REQUESTS: list[tuple[Call, Request]] = [
 OUTCOMES: list[tuple[Call, Ending, Outcome]] = [
     (READ, values(7), Ok((7,))),
     (READ, values(None), Ok((None,))),
-    (WRITE, results(Applied()), Ok()),
-    (CAS, results(Applied((None,))), Ok((None,))),
-    (CAS, results(Applied((5,))), Ok((5,))),
-    (WRITE, results(Rejected("not a list")), Failed("not a list")),
-    (Dequeue("x"), results(Applied()), Ok()),
+    (WRITE, results(Executed()), Ok()),
+    (CAS, results(Executed((None,))), Ok((None,))),
+    (CAS, results(Executed((5,))), Ok((5,))),
+    (WRITE, results(Refused("not a list")), Failed("not a list")),
+    (Dequeue("x"), results(Executed()), Ok()),
     (
         Contains("x", 2),
-        Answered(Values(LogIndex(3), Consistency.LINEARIZABLE, ((1, 2),))),
+        CallAnswered(Values(LogIndex(3), Consistency.LINEARIZABLE, ((1, 2),))),
         Ok((True,)),
     ),
     (Contains("x", 2), values(None), Ok((False,))),
-    (Acquire("m", "p"), results(Applied((None,))), Ok((0,))),
-    (Acquire("m", "p"), results(Applied(("q",))), Failed("held by q")),
-    (Release("m", "p"), results(Applied(("p",))), Ok()),
-    (Release("m", "p"), results(Applied((None,))), Failed("held by None")),
-    (GenerateId("i"), results(Applied((7,))), Ok((7,))),
-    (Transfer("b", "x", "y", 3), results(Applied((-3,)), Applied((3,))), Ok()),
-    (Dequeue("x"), results(Applied((4,))), Ok((4,))),
-    (TXN, results(Applied(((1, 2),))), Ok(((1, 2),))),
-    (PUT, results(Applied()), Ok((True,))),
-    (PUT, results(Rejected("append to 'x@2', which is not a list")), Ok((False,))),
+    (Acquire("m", "p"), results(Executed((None,))), Ok((0,))),
+    (Acquire("m", "p"), results(Executed(("q",))), Failed("held by q")),
+    (Release("m", "p"), results(Executed(("p",))), Ok()),
+    (Release("m", "p"), results(Executed((None,))), Failed("held by None")),
+    (GenerateId("i"), results(Executed((7,))), Ok((7,))),
+    (Transfer("b", "x", "y", 3), results(Executed((-3,)), Executed((3,))), Ok()),
+    (Dequeue("x"), results(Executed((4,))), Ok((4,))),
+    (TXN, results(Executed(((1, 2),))), Ok(((1, 2),))),
+    (PUT, results(Executed()), Ok((True,))),
+    (PUT, results(Refused("append to 'x@2', which is not a list")), Ok((False,))),
     (
         PUT,
-        results(Rejected("request 3 is outdated: c has already sent 4")),
+        results(Refused("request 3 is outdated: c has already sent 4")),
         Failed("request 3 is outdated: c has already sent 4"),
     ),
-    (SEND, results(Applied(((5, 6, 7),))), Ok((2,))),
+    (SEND, results(Executed(((5, 6, 7),))), Ok((2,))),
     (POLL, values((5, 6, 7), None), Ok(((1, 6, 2, 7), ()))),
-    *((call, Refused("no leader"), Failed("no leader")) for call in (READ, WRITE, CAS)),
-    *((call, TimedOut("silence"), Indeterminate("silence")) for call in (READ, WRITE, CAS)),
+    *((call, CallRefused("no leader"), Failed("no leader")) for call in (READ, WRITE, CAS)),
+    *((call, CallTimedOut("silence"), Indeterminate("silence")) for call in (READ, WRITE, CAS)),
 ]
 
 MALFORMED: list[tuple[Call, Ending]] = [
@@ -132,14 +132,14 @@ MALFORMED: list[tuple[Call, Ending]] = [
     (READ, values(1, 2)),
     (WRITE, values(1)),
     (WRITE, results()),
-    (WRITE, results(Applied((1,)))),
-    (WRITE, results(Applied(), Applied())),
-    (CAS, results(Applied())),
-    (CAS, results(Applied((1, 2)))),
-    (TXN, results(Applied())),
-    (Dequeue("x"), results(Applied((1, 2)))),
-    (Transfer("b", "x", "y", 3), results(Applied((-3,)))),
-    (Transfer("b", "x", "y", 3), results(Applied((-3,)), Rejected("not a counter"))),
+    (WRITE, results(Executed((1,)))),
+    (WRITE, results(Executed(), Executed())),
+    (CAS, results(Executed())),
+    (CAS, results(Executed((1, 2)))),
+    (TXN, results(Executed())),
+    (Dequeue("x"), results(Executed((1, 2)))),
+    (Transfer("b", "x", "y", 3), results(Executed((-3,)))),
+    (Transfer("b", "x", "y", 3), results(Executed((-3,)), Refused("not a counter"))),
 ]
 
 
@@ -160,7 +160,7 @@ def test_the_store_lets_one_put_win_each_version() -> None:
         request = request_of(Put("x", value, version), Consistency.LINEARIZABLE)
         assert isinstance(request, Execute)
         answer = machine.apply(Entry(Term(1), LogIndex(1), None, request.commands))
-        return outcome_of(PUT, Answered(Results(answer.position, answer.results)))
+        return outcome_of(PUT, CallAnswered(Results(answer.position, answer.results)))
 
     assert [put(5, 0), put(6, 0), put(7, 1)] == [Ok((True,)), Ok((False,)), Ok((True,))]
     assert machine.read(("x",)) == ((7, 2),)

@@ -18,7 +18,7 @@ from hearsay.harness.cli.inspecting.check import FileOptions, check_file
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.exit_codes import of_verdict
 from hearsay.harness.judging.judge import judge
-from hearsay.harness.judging.question import Asked
+from hearsay.harness.judging.question import CheckOptions
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.resolve import check_options, workload_of
@@ -177,7 +177,7 @@ def judged_alike(store: RunStore, simulated: Simulated) -> Verdict:
     run = write_run(store, record, simulated)
     verdict = combine(v for name, v in verdicts.items() if name not in FROM_TRACES)
     for named in (None, plan.config.workload):
-        options = FileOptions(asked=Asked(workload=named))
+        options = FileOptions(asked=CheckOptions(workload=named))
         code = check_file(run.journal, options, Budget(), as_json=False)
         assert code == of_verdict(verdict), (named, verdicts)
     return verdict

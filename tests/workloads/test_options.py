@@ -18,7 +18,7 @@ from hearsay.workloads.catalogue import WORKLOADS, about, clients, options, sett
 from hearsay.workloads.errors import BadOption, UnknownWorkload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.generators.simulation import SimulatedCall, simulate
-from hearsay.workloads.keyed import Distribution, pick
+from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import Option, Setting, checked
 
 
@@ -120,8 +120,8 @@ def test_the_share_of_reads_is_the_one_asked_for(percent: int) -> None:
 
 
 @given(count=st.integers(1, 50), number=st.integers(0, 2**32 - 1))
-@pytest.mark.parametrize("distribution", Distribution)
-def test_a_key_in_use_is_picked(distribution: Distribution, count: int, number: int) -> None:
+@pytest.mark.parametrize("distribution", KeyDistribution)
+def test_a_key_in_use_is_picked(distribution: KeyDistribution, count: int, number: int) -> None:
     assert 0 <= pick(distribution, count, number) < count
 
 
@@ -130,14 +130,14 @@ def test_calls_are_spread_over_keys_as_the_distribution_says() -> None:
     numbers = [rng.getrandbits(32) for _ in range(20_000)]
     shares = {
         distribution: Counter(pick(distribution, 4, number) for number in numbers)
-        for distribution in Distribution
+        for distribution in KeyDistribution
     }
     for at in range(4):
-        assert abs(shares[Distribution.UNIFORM][at] / 20_000 - 1 / 4) < 0.02
+        assert abs(shares[KeyDistribution.UNIFORM][at] / 20_000 - 1 / 4) < 0.02
         zipf = (1 / (at + 1)) / (1 + 1 / 2 + 1 / 3 + 1 / 4)
-        assert abs(shares[Distribution.ZIPF][at] / 20_000 - zipf) < 0.02
+        assert abs(shares[KeyDistribution.ZIPF][at] / 20_000 - zipf) < 0.02
         hot = 4 / 5 if at == 0 else 1 / 15
-        assert abs(shares[Distribution.HOT][at] / 20_000 - hot) < 0.02
+        assert abs(shares[KeyDistribution.HOT][at] / 20_000 - hot) < 0.02
 
 
 def test_a_hot_key_is_replaced_before_the_others_are() -> None:

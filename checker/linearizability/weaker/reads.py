@@ -30,11 +30,11 @@ _START: Final = Nanos(-1)
 _SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
 """Where a condition is defined, by the kind of its anomaly; all others are in Lamport 1986."""
 
-Judge = Callable[["Writes", Op], str | None]
+Judge = Callable[["RegisterWrites", Op], str | None]
 """Returns why a read is wrong, ``None`` if it is right, or ``UNJUDGED``."""
 
 
-class Writes:
+class RegisterWrites:
     """The writes of one register, and what is certain about their order."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
@@ -96,7 +96,7 @@ UNJUDGED: Final = ""
 """The answer of a judge about a read that may see anything."""
 
 
-def regular(writes: Writes, op: Op) -> str | None:
+def regular(writes: RegisterWrites, op: Op) -> str | None:
     """Return why a read breaks the rule of a regular register, or None.
 
     It must see a write that is not overwritten when it begins, or one that goes on at the same
@@ -108,7 +108,7 @@ def regular(writes: Writes, op: Op) -> str | None:
     return "that value had been overwritten before the read began" if until < op.invoked else None
 
 
-def safe(writes: Writes, op: Op) -> str | None:
+def safe(writes: RegisterWrites, op: Op) -> str | None:
     """Return why a read breaks the rule of a safe register, or None.
 
     The rule is that of ``regular``, but a read may see anything while someone writes (Lamport
@@ -123,7 +123,7 @@ def fresher_than(bound: Nanos) -> Judge:
     This is the time by which a read is stale (Golab, Li & Shah 2011).
     """
 
-    def judge(writes: Writes, op: Op) -> str | None:
+    def judge(writes: RegisterWrites, op: Op) -> str | None:
         until = writes.fresh_until(op)
         if until is None:
             return "nobody had begun to write that value"
@@ -154,7 +154,7 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
     anomalies: list[Anomaly] = []
     free = 0
     for key, part in history.by_key().items():
-        writes = Writes(part.ops, model)
+        writes = RegisterWrites(part.ops, model)
         for op in part.ops:
             if writes.seen(op) is None:
                 continue
@@ -183,7 +183,7 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
     anomalies: list[Anomaly] = []
     first = 0
     for key, part in history.by_key().items():
-        writes = Writes(part.ops, model)
+        writes = RegisterWrites(part.ops, model)
         newest: dict[int, _Newest] = {}
         for op in part.ops:
             if writes.seen(op) is None:
@@ -197,7 +197,7 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
     return concluded(anomalies, _without(first, "first reads of a process", history))
 
 
-def _step_back(writes: Writes, newest: _Newest, op: Op) -> Op | None:
+def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
     """Return the earlier read that saw something later than ``op``, and note what ``op`` saw."""
     value = writes.seen(op)
     sources = writes.sources(op)

@@ -18,7 +18,7 @@ PAIRS_KEPT: Final = 64
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Writes:
+class WriteIndex:
     """The writes of a history, by version and by micro-operation.
 
     Attributes:
@@ -70,7 +70,7 @@ class Inferred:
     """
 
     columns: TxnColumns
-    writes: Writes
+    writes: WriteIndex
     longest: Int32s
     position: Int32s
     committed: UInt8s
@@ -127,10 +127,10 @@ def steps_of(columns: TxnColumns) -> int:
     return 8 * len(columns.f) + 2 * len(columns.seen) + int((lengths * lengths).sum())
 
 
-def index_writes(columns: TxnColumns) -> Writes:
+def index_writes(columns: TxnColumns) -> WriteIndex:
     run = engine(steps_of(columns))
     micro, versions = len(columns.f), len(columns.values)
-    writes = Writes(
+    writes = WriteIndex(
         txn_of=np.empty(micro, dtype=np.int32),
         writer=np.full(versions, -1, dtype=np.int32),
         final=np.zeros(micro, dtype=np.uint8),
@@ -157,7 +157,7 @@ def surely_committed(columns: TxnColumns) -> UInt8s:
     return committed
 
 
-def find_lost_updates(columns: TxnColumns, writes: Writes, external: UInt8s) -> LostUpdates:
+def find_lost_updates(columns: TxnColumns, writes: WriteIndex, external: UInt8s) -> LostUpdates:
     run = engine(steps_of(columns))
     slots = len(columns.values) + len(columns.keys)
     one, other, slot = (np.empty(PAIRS_KEPT, dtype=np.int32) for _ in range(3))

@@ -3,7 +3,7 @@
 Each value is written once, so a read names the write that it saw. Two things are known about the
 order of a key's versions: the initial state comes first, and what a transaction writes follows
 what it had read of that key. (Otherwise there would be a cycle of wr and ww, so this holds at read
-committed and above.) ``RegisterOptions`` add the order in which a process, or everybody, saw the
+committed and above.) ``KeyAssumptions`` add the order in which a process, or everybody, saw the
 versions.
 """
 
@@ -15,14 +15,14 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.transactions.checker import RegisterOptions
+from hearsay.checker.transactions.checker import KeyAssumptions
 from hearsay.checker.transactions.cycles.graph import Bools, components
 from hearsay.checker.transactions.engine import engine
 from hearsay.checker.transactions.inference.base import (
     Edges,
     Fans,
     Inferred,
-    Writes,
+    WriteIndex,
     distinct,
     find_lost_updates,
     index_writes,
@@ -51,7 +51,7 @@ class _Successions:
     version: Int32s
 
 
-def infer_from_registers(columns: TxnColumns, options: RegisterOptions | None = None) -> Inferred:
+def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = None) -> Inferred:
     """Infer dependencies and anomalies of single reads.
 
     Cost: O(n log n) in the size of the columns, times the concurrency if options are set.
@@ -81,7 +81,7 @@ def infer_from_registers(columns: TxnColumns, options: RegisterOptions | None = 
         problem,
     )
     keys, versions, txns = len(columns.keys), len(columns.values), len(columns.index)
-    edges = Edges(int(np.count_nonzero(external)), txns)
+    edges = Edges(int(np.count_nonzero(columns.f == READ)), txns)
     readers, replaced = _link_reads(columns, writes, external, edges)
     inferred = Inferred(
         columns=columns,
@@ -97,11 +97,11 @@ def infer_from_registers(columns: TxnColumns, options: RegisterOptions | None = 
         cyclic=(),
         graph=edges.graph(txns),
     )
-    return _ordered(inferred, edges, readers, replaced, options or RegisterOptions())
+    return _ordered(inferred, edges, readers, replaced, options or KeyAssumptions())
 
 
 def _link_reads(
-    columns: TxnColumns, writes: Writes, external: UInt8s, edges: Edges
+    columns: TxnColumns, writes: WriteIndex, external: UInt8s, edges: Edges
 ) -> tuple[tuple[Int32s, Int32s], _Successions]:
     """Add wr edges; return who read each slot, and which versions replaced what was read."""
     reads = int(np.count_nonzero(columns.f == READ))
@@ -136,7 +136,7 @@ def _ordered(
     edges: Edges,
     readers: tuple[Int32s, Int32s],
     replaced: _Successions,
-    options: RegisterOptions,
+    options: KeyAssumptions,
 ) -> Inferred:
     """Add the ww and rw edges that follow from the version order."""
     columns, writes = inferred.columns, inferred.writes
@@ -229,7 +229,7 @@ def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
     return keys_of
 
 
-def _assumed(inferred: Inferred, options: RegisterOptions) -> _Successions:
+def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
     """Return the successions that the options add, from the order of processes and of real time."""
     pairs: dict[tuple[int, int], None] = {}
     if options.sequential_keys or options.linearizable_keys:

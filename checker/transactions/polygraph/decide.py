@@ -22,7 +22,7 @@ from hearsay.checker.transactions.polygraph.problem import (
     are_chains,
     polygraph_of,
 )
-from hearsay.checker.transactions.polygraph.solve import Answer, solve
+from hearsay.checker.transactions.polygraph.solve import Solution, solve
 from hearsay.checker.transactions.polygraph.visibility import knows_no_better
 
 
@@ -97,7 +97,7 @@ class Orders:
         self._graph = graph
         self._budget = budget
         self._lists = lists
-        self.known = dict.fromkeys(broken, Answer.NO_ORDER)
+        self.known = dict.fromkeys(broken, Solution.NO_ORDER)
 
     @cached_property
     def _accesses(self) -> Accesses:
@@ -107,34 +107,34 @@ class Orders:
     def _are_writes_ordered(self) -> bool:
         return not self._accesses.placed.all() and are_chains(self._accesses)
 
-    def answer(self, model: str) -> Answer:
+    def answer(self, model: str) -> Solution:
         """Return whether the transactions have the order that ``model`` demands."""
         if model in DEMANDS:
             return self._demanded(model)
         if model in self.known:
             return self.known[model]
         if model in _ANY_ORDER or self._cycles_tell_of(model):
-            return Answer.ORDER
+            return Solution.ORDER
         stronger = [self._demanded(each) for each in DEMANDS if model in implied_by(each)]
         weaker = [self._demanded(each) for each in DEMANDS if each in implied_by(model)]
-        for answer, answers in ((Answer.ORDER, stronger), (Answer.NO_ORDER, weaker)):
+        for answer, answers in ((Solution.ORDER, stronger), (Solution.NO_ORDER, weaker)):
             if answer in answers:
                 return answer
-        given_up = (each for each in stronger if each in (Answer.TOO_LONG, Answer.TOO_LARGE))
-        return next(given_up, Answer.OPEN)
+        given_up = (each for each in stronger if each in (Solution.TOO_LONG, Solution.TOO_LARGE))
+        return next(given_up, Solution.OPEN)
 
-    def _demanded(self, model: str) -> Answer:
+    def _demanded(self, model: str) -> Solution:
         for other, known in self.known.items():
-            if known is Answer.ORDER and model in implied_by(other):
+            if known is Solution.ORDER and model in implied_by(other):
                 return known
-            if known is Answer.NO_ORDER and other in implied_by(model):
+            if known is Solution.NO_ORDER and other in implied_by(model):
                 return known
         answer = self.known[model] = self._decide(DEMANDS[model])
         return answer
 
-    def _decide(self, demand: Demand) -> Answer:
+    def _decide(self, demand: Demand) -> Solution:
         if self._lists and self._cycles_tell(demand):
-            return Answer.ORDER
+            return Solution.ORDER
         is_visible = demand.by not in ("serial", "snapshot")
         polygraph = polygraph_of(
             self._inferred,

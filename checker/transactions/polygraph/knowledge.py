@@ -31,7 +31,7 @@ Table = NDArray[Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Chains:
+class SessionChains:
     """The transactions of each client, one after another.
 
     Attributes:
@@ -49,7 +49,7 @@ class Chains:
     are_processes: bool
 
 
-def chains_of(inferred: Inferred, run: Any) -> Chains:
+def chains_of(inferred: Inferred, run: Any) -> SessionChains:
     """Put the transactions into as few chains as there were clients at a time."""
     columns = inferred.columns
     txns = len(columns.index)
@@ -66,7 +66,7 @@ def chains_of(inferred: Inferred, run: Any) -> Chains:
         *(chain, place, previous),
     )
     chain[txns] = count
-    return Chains(count, chain, place, previous, count == np.count_nonzero(last >= 0))
+    return SessionChains(count, chain, place, previous, count == np.count_nonzero(last >= 0))
 
 
 class Bits:
@@ -126,7 +126,7 @@ class Clocks:
     """
 
     def __init__(
-        self, accesses: Accesses, chains: Chains, src: Int32s, dst: Int32s, run: Any
+        self, accesses: Accesses, chains: SessionChains, src: Int32s, dst: Int32s, run: Any
     ) -> None:
         self._accesses = accesses
         self._chains = chains

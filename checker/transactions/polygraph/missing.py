@@ -17,8 +17,8 @@ from hearsay.checker.transactions.inference.client_orders import with_client_ord
 from hearsay.checker.transactions.polygraph.decide import DEMANDS, Orders
 from hearsay.checker.transactions.polygraph.explain import Reasons
 from hearsay.checker.transactions.polygraph.part import part_of
-from hearsay.checker.transactions.polygraph.refuter import TXNS_MAX, Refuter
-from hearsay.checker.transactions.polygraph.solve import Answer
+from hearsay.checker.transactions.polygraph.refuter import TXNS_MAX, TransactionRefuter
+from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
@@ -67,14 +67,14 @@ def no_order(
             return False
         some = part(rows)
         orders = Orders(some, with_client_orders(some), budget, lists=lists)
-        return orders.answer(model) is Answer.NO_ORDER
+        return orders.answer(model) is Solution.NO_ORDER
 
     demand = DEMANDS[model]
     engine(_QUESTIONS * steps_of(inferred.columns))
     txns = len(inferred.columns.index)
     rows: tuple[int, ...] = ()
     if not lists and txns <= TXNS_MAX:
-        refuter = Refuter(inferred, demand)
+        refuter = TransactionRefuter(inferred, demand)
         rows = fewest(refuter.narrowed(), txns, refuter.refutes)
     rows = rows or _smallest(range(txns), fails)
     few = part(rows)

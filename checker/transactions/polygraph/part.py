@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import numpy as np
 
-from hearsay.checker.transactions.inference.base import Writes
+from hearsay.checker.transactions.inference.base import WriteIndex
 from hearsay.histories.columns import Int64s
 from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
 
 
-def part_of(columns: TxnColumns, writes: Writes, rows: Int64s, *, lists: bool) -> TxnColumns:
+def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
     """Return these transactions as if there had been no others.
 
     Appends of others are taken out of the lists that were read, and reads of registers that saw a

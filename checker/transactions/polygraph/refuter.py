@@ -24,7 +24,7 @@ _WIDTHS: Final = (32, 64, 128, 256, 512)
 _ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NOTHING}
 
 
-class Refuter:
+class TransactionRefuter:
     """Tells which transactions on registers contradict a demand, unless that takes guessing.
 
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and

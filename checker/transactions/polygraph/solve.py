@@ -26,7 +26,7 @@ _ROOM: Final = 1024
 """Room that is always kept for this many more edges."""
 
 
-class Answer(Enum):
+class Solution(Enum):
     """Whether there is an order that explains all reads."""
 
     ORDER = "there is one"
@@ -36,7 +36,7 @@ class Answer(Enum):
     OPEN = "nothing decides it"
 
 
-def solve(polygraph: Polygraph, budget: Budget) -> Answer:
+def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     """Decide whether the transactions can be ordered.
 
     If there are many transactions, first execute them in the order in which they ended. If that
@@ -47,7 +47,7 @@ def solve(polygraph: Polygraph, budget: Budget) -> Answer:
     """
     search = _Search(polygraph, budget)
     is_large = polygraph.moments > _EXECUTED_FROM
-    return Answer.ORDER if is_large and search.executes() else search.run()
+    return Solution.ORDER if is_large and search.executes() else search.run()
 
 
 class _Choice(NamedTuple):
@@ -79,7 +79,7 @@ class _Search:
         src, dst = self._src[: self._edges], self._dst[: self._edges]
         return executes(self._polygraph, src, dst, self._budget, self._run)
 
-    def run(self) -> Answer:
+    def run(self) -> Solution:
         """Assume orders of two writes, until all others follow or nothing is possible."""
         accesses, nodes = self._polygraph.accesses, self._polygraph.nodes
         bits = nodes * self._polygraph.moments
@@ -87,22 +87,22 @@ class _Search:
         writes = np.bincount(accesses.key[unplaced])
         pairs = int(np.sum(writes * (writes - 1))) // 2
         if pairs * _PAIR_BYTES + bits // 8 > self._budget.bytes_max:
-            return Answer.TOO_LARGE
+            return Solution.TOO_LARGE
         self._first, self._second = _pairs(accesses.key, unplaced)
         self._run = engine(8 * len(self._first) + len(self._src) * self._polygraph.moments // 64)
         choices: list[_Choice] = []
         while not self._budget.deadline():
             if self._prune():
                 if not len(self._first) or self.executes():
-                    return Answer.ORDER
+                    return Solution.ORDER
                 choices.append(_Choice(self._edges, self._first.copy(), self._second.copy()))
                 self._choose(int(self._first[0]), int(self._second[0]))
             elif choices:
                 self._edges, self._first, self._second = choices.pop()
                 self._choose(int(self._second[0]), int(self._first[0]))
             else:
-                return Answer.NO_ORDER
-        return Answer.TOO_LONG
+                return Solution.NO_ORDER
+        return Solution.TOO_LONG
 
     def _choose(self, a: int, b: int) -> None:
         """Assume that entry ``a`` was written before ``b``; ``_prune`` finds what follows."""

@@ -31,7 +31,7 @@ from hearsay.checker.transactions.polygraph.knowledge import (
     overwritten_at_once,
 )
 from hearsay.checker.transactions.polygraph.problem import Polygraph
-from hearsay.checker.transactions.polygraph.solve import Answer, sorted_forward
+from hearsay.checker.transactions.polygraph.solve import Solution, sorted_forward
 
 CHAINED_FROM: Final = 32
 """Clocks are used if chains have more transactions than this on average: they are then smaller."""
@@ -46,7 +46,7 @@ def knows_no_better(
     causal: bool,
     sessions: bool,
     converges: bool,
-) -> Answer:
+) -> Solution:
     """Decide whether no transaction missed what it knew of.
 
     If a transaction knew of one write of a key and read another one, the one that it read was
@@ -79,7 +79,7 @@ def knows_no_better(
         client = chains.previous[later], later
         clocks = Clocks(accesses, chains, *_joined([read, client]), run)
         answer = _judged(clocks, polygraph, [client], budget, run, converges=converges)
-        if answer is not Answer.NO_ORDER or (sessions and chains.are_processes):
+        if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
             return answer
     process = (graph.kind == PROCESS) & sessions
     src, dst = _joined([read, (graph.src[process], graph.dst[process])])
@@ -96,35 +96,35 @@ def _judged(
     run: Any,
     *,
     converges: bool,
-) -> Answer:
+) -> Solution:
     """Decide whether no known write was missed; ``assumed`` holds extra orders of writes."""
     if known.sequence is None:
-        return Answer.NO_ORDER
+        return Solution.NO_ORDER
     found = []
     for first, table in known.blocks():
         found.append(known.overwritten(first, table))
         if budget.deadline():
-            return Answer.TOO_LONG
+            return Solution.TOO_LONG
     if converges:
         return _fit(polygraph, [*assumed, *found], run)
     one, other = _joined(found)
     # Everybody knows of the state before all writes, which the last transaction wrote.
     if (other == polygraph.accesses.txns - 1).any():
-        return Answer.NO_ORDER
+        return Solution.NO_ORDER
     for first, table in known.blocks():
         if known.has(other, one, first, table):
-            return Answer.NO_ORDER
+            return Solution.NO_ORDER
         if budget.deadline():
-            return Answer.TOO_LONG
-    return Answer.ORDER
+            return Solution.TOO_LONG
+    return Solution.ORDER
 
 
-def _fit(polygraph: Polygraph, pairs: list[Pairs], run: Any) -> Answer:
+def _fit(polygraph: Polygraph, pairs: list[Pairs], run: Any) -> Solution:
     """Return whether the writes can be ordered so that the first of each pair comes first."""
     src, dst = _joined([(polygraph.src, polygraph.dst), *pairs])
     out = adjacency(polygraph.nodes, src, run)
     fits = sorted_forward(polygraph.nodes, out, dst, run) is not None
-    return Answer.ORDER if fits else Answer.NO_ORDER
+    return Solution.ORDER if fits else Solution.NO_ORDER
 
 
 def _joined(pairs: list[Pairs]) -> Pairs:

@@ -30,7 +30,7 @@ from hearsay.harness.errors import BadInput, ReportError
 from hearsay.harness.exit_codes import ExitCode, of_verdict
 from hearsay.harness.garbage_collection import uncollected
 from hearsay.harness.judging.judge import checks_of_journal, judge
-from hearsay.harness.judging.question import NOTHING_ASKED, Asked, Question, question_of
+from hearsay.harness.judging.question import NOTHING_ASKED, CheckOptions, Question, question_of
 from hearsay.harness.limits import not_one_of
 from hearsay.harness.run.verdict_file import encode_verdicts, sentence, word
 from hearsay.harness.wall_clock import deadline_after
@@ -70,7 +70,7 @@ class FileOptions:
         typed: The names of all options that were typed.
     """
 
-    asked: Asked = NOTHING_ASKED
+    asked: CheckOptions = NOTHING_ASKED
     format: str | None = None
     renamed: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
     draw: Path | None = None

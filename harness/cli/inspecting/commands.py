@@ -72,10 +72,10 @@ def check(
 ) -> None:
     """Declare two commands, ``check`` and ``explain``, which take the same options."""
     from hearsay.harness.cli.inspecting.check import FileOptions, check_target
-    from hearsay.harness.judging.question import Asked, renamed_by
+    from hearsay.harness.judging.question import CheckOptions, renamed_by
 
     options = FileOptions(
-        asked=Asked(
+        asked=CheckOptions(
             model=model,
             workload=workload,
             options=tuple(option or ()),
@@ -147,9 +147,9 @@ def history(
 
     The options select operations. An option that is given several times accepts any of its values.
     """
-    from hearsay.harness.cli.inspecting.history import Wanted, show_history
+    from hearsay.harness.cli.inspecting.history import HistoryOptions, show_history
 
-    wanted = Wanted(
+    wanted = HistoryOptions(
         keys=tuple(key or ()),
         processes=tuple(process or ()),
         functions=tuple(f or ()),
@@ -184,9 +184,9 @@ def log(
 
     This includes operations, faults, and the traces and logs of the nodes.
     """
-    from hearsay.harness.cli.inspecting.log import Wanted, show_log
+    from hearsay.harness.cli.inspecting.log import LogSelection, show_log
 
-    wanted = Wanted(
+    wanted = LogSelection(
         around=around,
         within_ms=within,
         begin_s=begin,

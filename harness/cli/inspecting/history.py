@@ -38,7 +38,7 @@ _KEYS_MAX: Final = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
+class HistoryOptions:
     """The options of ``hearsay history`` as they were typed; an empty one selects everything."""
 
     keys: tuple[str, ...] = ()
@@ -54,7 +54,7 @@ class Wanted:
     @property
     def is_everything(self) -> bool:
         """Return whether no option narrows the selection."""
-        return self == Wanted(within_ms=self.within_ms)
+        return self == HistoryOptions(within_ms=self.within_ms)
 
     def accepts(self) -> Callable[[Op], bool]:
         """Return a function that tells whether the options select an operation.
@@ -78,7 +78,7 @@ class Wanted:
         )
 
 
-def show_history(target: str, wanted: Wanted, store: Path, *, as_json: bool) -> ExitCode:
+def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: bool) -> ExitCode:
     """Print the selected operations.  Return 0, because nothing is judged."""
     accepts = wanted.accepts()
     source = read_source(target, store)

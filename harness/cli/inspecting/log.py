@@ -24,7 +24,7 @@ COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
+class LogSelection:
     """The options of ``hearsay log`` as they were typed; an empty one selects everything."""
 
     around: str | None
@@ -53,7 +53,7 @@ class Wanted:
                 raise BadInput(f"--only: {not_one_of(source, SOURCES)}")
 
 
-def show_log(name: str, wanted: Wanted, store: Path, *, as_json: bool) -> ExitCode:
+def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
     """Print the selected lines.  Return 0, because nothing is judged."""
     wanted.check()
     run = RunStore(store).find(name)
@@ -81,7 +81,7 @@ def show_log(name: str, wanted: Wanted, store: Path, *, as_json: bool) -> ExitCo
     return ExitCode.VALID
 
 
-def _chosen(log: RunLog, wanted: Wanted, part: Part | None) -> Iterator[LogLine]:
+def _chosen(log: RunLog, wanted: LogSelection, part: Part | None) -> Iterator[LogLine]:
     begin = float("-inf") if wanted.begin_s is None else wanted.begin_s * 1e9
     end = float("inf") if wanted.end_s is None else wanted.end_s * 1e9
     if part is not None:

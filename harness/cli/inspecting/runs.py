@@ -20,7 +20,7 @@ from hearsay.harness.cli.words import COLOURS
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.limits import not_one_of
-from hearsay.harness.run.index import NOT_JUDGED, WORDS, Filter, RunIndex, RunSummary
+from hearsay.harness.run.index import NOT_JUDGED, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.harness.run.pruning import GIB, LARGE, MIB, prune
 from hearsay.harness.wall_clock import utc_now
 from hearsay.histories.quantities import counted
@@ -54,7 +54,7 @@ class RunsOptions:
     keep: int | None = None
     under_gib: float | None = None
 
-    def filter(self) -> Filter:
+    def filter(self) -> RunFilter:
         """Return the filter that the options describe.
 
         Raises:
@@ -69,7 +69,7 @@ class RunsOptions:
             )
         if self.verdict is not None and self.verdict not in WORDS:
             raise BadInput(f"--verdict: {not_one_of(self.verdict, WORDS)}")
-        return Filter(
+        return RunFilter(
             verdict=self.verdict,
             workload=self.workload,
             fault=self.fault,
@@ -136,7 +136,7 @@ def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     if found:
         _print_table(found)
     else:
-        print("No run matches." if which != Filter() else "There are no runs yet.")
+        print("No run matches." if which != RunFilter() else "There are no runs yet.")
     if hint:
         Terminal().print(hint, style="yellow")
     return ExitCode.VALID
@@ -160,7 +160,7 @@ def _room(size: int) -> str:
     return f"{size / GIB:,.1f} GiB" if size >= GIB else f"{size / MIB:,.1f} MiB"
 
 
-def _prune(chosen: RunsOptions, which: Filter, store: Path, *, as_json: bool) -> ExitCode:
+def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool) -> ExitCode:
     deleted = prune(
         store,
         which,

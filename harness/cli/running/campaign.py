@@ -36,7 +36,7 @@ from hearsay.harness.campaign.records import (
 from hearsay.harness.campaign.spec import read_spec
 from hearsay.harness.campaign.summary import Ending, Summary, summarize
 from hearsay.harness.campaign.task import Task
-from hearsay.harness.campaign.work import Place
+from hearsay.harness.campaign.work import WorkerSettings
 from hearsay.harness.cli.interrupts import interrupted_once
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.cli.words import COLOURS
@@ -83,7 +83,7 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
         record = replace(record, spec=replace(record.spec, budget=budget))
     console = Terminal()
     screen = _Screen(console)
-    place = Place(
+    place = WorkerSettings(
         store=str(store.resolve()),
         campaign=directory.name,
         keep=record.spec.keep,
@@ -104,7 +104,7 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
 
 
 def _workers(
-    chosen: CampaignOptions, place: Place, meanwhile: Callable[[], None]
+    chosen: CampaignOptions, place: WorkerSettings, meanwhile: Callable[[], None]
 ) -> LocalWorkers | DaskWorkers:
     jobs = chosen.jobs or len(os.sched_getaffinity(0))
     if not chosen.dask and chosen.scheduler is None:

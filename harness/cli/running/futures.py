@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.harness.cli.interrupts import interrupted_once
-from hearsay.harness.cli.running.simulate import JudgedSeed, Tally, judge, show
+from hearsay.harness.cli.running.simulate import JudgedSeed, SeedTotals, judge, show
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode, worst
@@ -40,7 +40,7 @@ def try_futures(
     """
     if until_s is None:
         raise BadInput("--then: needs --until, the time from which the run goes on differently")
-    console, tally = Terminal(), Tally()
+    console, tally = Terminal(), SeedTotals()
     run = RunStore(store).find(name)
     plan = _plan(run, until_s, console)
     try:
@@ -110,7 +110,7 @@ def _in_order(
             seed = next(following, -1)
 
 
-def _summary(until_s: float, tally: Tally) -> str:
+def _summary(until_s: float, tally: SeedTotals) -> str:
     """Return how many futures failed, and in which ways."""
     failing, inconclusive = tally.verdicts["invalid"], tally.verdicts["inconclusive"]
     findings = ", ".join(f"{label} {count:,}" for label, count in tally.findings.most_common())

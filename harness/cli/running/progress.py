@@ -32,7 +32,7 @@ from hearsay.histories.op import FOREVER, Nanos
 SHOWN_PER_SECOND: Final = 4
 
 
-class Progress:
+class StatusLine:
     """The progress of a live run: a status line on a terminal, else a line for each phase.
 
     Each fault and each death of a node is printed as it happens, and stays on the screen.

@@ -19,7 +19,7 @@ from hearsay.harness.cli.conclusion import conclude
 from hearsay.harness.cli.inspecting.runs import hint_to_prune
 from hearsay.harness.cli.inspecting.show import show_run
 from hearsay.harness.cli.planted_bug import list_bugs
-from hearsay.harness.cli.running.progress import Progress
+from hearsay.harness.cli.running.progress import StatusLine
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.driver.planning import live_options, plan_faults
 from hearsay.harness.exit_codes import ExitCode, worst
@@ -122,7 +122,7 @@ def run_one(
     meanwhile.print(f"seed {config.seed}, run {run.path}", markup=False)
     has_failed = False
     try:
-        with Progress(meanwhile, config, clock.now) as progress:
+        with StatusLine(meanwhile, config, clock.now) as progress:
             incomplete = asyncio.run(
                 run_live(
                     config,

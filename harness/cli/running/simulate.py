@@ -106,7 +106,7 @@ class JudgedSeed:
 
 
 @dataclass(slots=True)
-class Tally:
+class SeedTotals:
     """Totals over all seeds so far.
 
     ``first`` maps each abstract state to the lowest of the seeds that visited it.
@@ -156,7 +156,7 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
     jobs = min(chosen.jobs or len(os.sched_getaffinity(0)), len(seeds))
     if remark := remark_on_one_seed(chosen.seeds):
         console.print(remark, markup=False)
-    clock, tally = RunClock(), Tally()
+    clock, tally = RunClock(), SeedTotals()
     explorer = explorer_kind(partial(draw_plan, given=chosen.given))
     with interrupted_once():
         with Crew(partial(_judge, chosen, store, arguments), jobs) as crew:
@@ -240,7 +240,7 @@ def _finding(verdict: Verdict) -> str:
 
 
 def show(
-    console: Console, results: Iterator[tuple[Trial, JudgedSeed]], total: int, tally: Tally
+    console: Console, results: Iterator[tuple[Trial, JudgedSeed]], total: int, tally: SeedTotals
 ) -> bool:
     """Add the results to ``tally`` and print failing seeds, while a bar shows the progress.
 
@@ -280,7 +280,7 @@ def _say_failure(console: Console, judged: JudgedSeed) -> None:
     console.print(f"  repeat  {judged.command}", markup=False)
 
 
-def _say_tally(console: Console, tally: Tally, clock: RunClock) -> None:
+def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
     seconds = clock.now() / 1e9
     console.print(
         f"{counted(len(tally.seeds), 'seed')}: {tally.counted() or 'none judged'}", style="bold"

@@ -20,7 +20,14 @@ from hearsay.harness.cli.running.zoo_live import hunt_live
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.exploration.bug_hunt import CORRECT, Hunt, HuntBudget, Row, hunt, rows_of
+from hearsay.harness.exploration.bug_hunt import (
+    CORRECT,
+    Hunt,
+    HuntBudget,
+    HuntSummary,
+    hunt,
+    rows_of,
+)
 from hearsay.harness.exploration.directed import judged
 from hearsay.harness.exploration.explorers import RandomSearch, explorer_of
 from hearsay.harness.limits import not_a_bug
@@ -144,7 +151,7 @@ def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
     return hunt(bug, number, budget, cpu_seconds, _judging, explorer=explorer_of(explore))
 
 
-def _shrink(chosen: ZooOptions, row: Row) -> None:
+def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
     """Shrink the runs that caught a bug, and store the result if it beats the stored run.
 
     A stored run that no longer fails does not count.
@@ -165,7 +172,9 @@ def _judging() -> Budget:
     return Budget(deadline=deadline_after(JUDGING_SECONDS))
 
 
-def _table(rows: Sequence[Row], steps: Mapping[str, int], directed: Mapping[str, bool]) -> Table:
+def _table(
+    rows: Sequence[HuntSummary], steps: Mapping[str, int], directed: Mapping[str, bool]
+) -> Table:
     table = Table(title="The bug zoo: medians over the hunts, the hardest to catch first")
     table.add_column("bug", no_wrap=True)
     table.add_column("caught", justify="right")
@@ -191,7 +200,7 @@ def _table(rows: Sequence[Row], steps: Mapping[str, int], directed: Mapping[str,
     return table
 
 
-def _say_sum(console: Console, rows: Sequence[Row], directed: Mapping[str, bool]) -> None:
+def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[str, bool]) -> None:
     bugs = [row for row in rows if row.bug != CORRECT]
     caught = sum(row.caught * 2 >= len(row.hunts) for row in bugs)
     if bugs:
@@ -221,7 +230,7 @@ def _write(path: Path, plain: Sequence[object]) -> None:
         raise EnvironmentFailure(f"{path}: {error.strerror}") from error
 
 
-def _plain(row: Row, directed: bool | None) -> dict[str, object]:
+def _plain(row: HuntSummary, directed: bool | None) -> dict[str, object]:
     return {
         "bug": row.bug,
         "directed": directed,

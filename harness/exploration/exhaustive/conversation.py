@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple, assert_never
 
-from hearsay.harness.exploration.exhaustive.participant import Kind, Participant
+from hearsay.harness.exploration.exhaustive.participant import NodeTemplate, Participant
 from hearsay.harness.exploration.exhaustive.rest import Log, Number, Rest, name_of
 from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, Message, Values
 
@@ -43,7 +43,7 @@ class Conversation:
     end: int
 
 
-class Ending(NamedTuple):
+class ConversationEnd(NamedTuple):
     """The state in which a conversation leaves its members.
 
     Attributes:
@@ -59,14 +59,14 @@ class Ending(NamedTuple):
 
 
 def endings(
-    kind: Kind, rests: tuple[Rest, ...], opening: Opening, *, crashes: bool
-) -> dict[Ending, Conversation]:
+    kind: NodeTemplate, rests: tuple[Rest, ...], opening: Opening, *, crashes: bool
+) -> dict[ConversationEnd, Conversation]:
     """Return every possible ending for the nodes n0, n1 ..., each with a conversation to reach it.
 
     The nodes start in the states ``rests``. Endings in which nothing happened are left out. With
     ``crashes``, any node may lose data that is not on its disk.
     """
-    found: dict[Ending, Conversation] = {}
+    found: dict[ConversationEnd, Conversation] = {}
     nodes = tuple(range(len(rests)))
     # News travels from node to node in a heartbeat, a pull, or the answer to either.
     patience = max(1, 4 * (len(rests) - 1))
@@ -138,7 +138,7 @@ def _link(message: Message) -> tuple[str, str]:
     return message.source, message.target
 
 
-def _ending(members: Sequence[Participant], *, crashes: bool) -> Ending:
+def _ending(members: Sequence[Participant], *, crashes: bool) -> ConversationEnd:
     rests = [member.rest() for member in members]
     if rests[0].stands and any(r.voted and r.term == rests[0].term for r in rests[1:]):
         # Only the voter can distinguish a lost vote from a request that has not arrived yet, and it
@@ -150,4 +150,4 @@ def _ending(members: Sequence[Participant], *, crashes: bool) -> Ending:
         if isinstance(message.body, Values):
             read = rests[0].log[: message.body.index]
     broken = next(filter(None, (member.broken_rule(crashes=crashes) for member in members)), "")
-    return Ending(tuple(rests), max(committed, key=len), read, broken)
+    return ConversationEnd(tuple(rests), max(committed, key=len), read, broken)

@@ -75,7 +75,7 @@ be drawn, and ``PATIENCE`` is longer than all."""
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class NodeTemplate:
     """The properties that all nodes of a cluster share."""
 
     configs: tuple[NodeConfig, ...]
@@ -83,7 +83,7 @@ class Kind:
     storage: Callable[[Storage], Storage]
 
     @classmethod
-    def of(cls, nodes: int, mutant: Mutant | None) -> Kind:
+    def of(cls, nodes: int, mutant: Mutant | None) -> NodeTemplate:
         members = tuple(map(name_of, range(nodes)))
         configs = tuple(replace(CONFIG, id=member, members=members) for member in members)
         if mutant is None:
@@ -99,7 +99,7 @@ class Participant:
         commit: Its commit index.
     """
 
-    def __init__(self, kind: Kind, node: Number, rest: Rest) -> None:
+    def __init__(self, kind: NodeTemplate, node: Number, rest: Rest) -> None:
         self.node = node
         self.sent: list[Message] = []
         self.commit = 0

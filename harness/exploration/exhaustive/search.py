@@ -17,12 +17,12 @@ from hearsay.harness.exploration.exhaustive.census import (
 )
 from hearsay.harness.exploration.exhaustive.conversation import (
     Conversation,
-    Ending,
+    ConversationEnd,
     Opening,
     endings,
 )
 from hearsay.harness.exploration.exhaustive.invariants import agreed, broken_invariant
-from hearsay.harness.exploration.exhaustive.participant import Kind
+from hearsay.harness.exploration.exhaustive.participant import NodeTemplate
 from hearsay.harness.exploration.exhaustive.rest import Log, Number, Rest
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
@@ -52,7 +52,7 @@ State: TypeAlias = tuple[int, ...]
 """The sorted IDs of the members' states, followed by the ID of the longest log ever committed."""
 
 
-class Step(NamedTuple):
+class Transition(NamedTuple):
     """The result of a conversation; ``broken`` names the rule that it breaks, or is ""."""
 
     conversation: Conversation
@@ -87,11 +87,13 @@ class Search:
 
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
-        self._kind = Kind.of(scope.nodes, scope.mutant)
+        self._kind = NodeTemplate.of(scope.nodes, scope.mutant)
         self._numbers: dict[CensusNode | Log, int] = {}
         self._members: dict[int, CensusNode] = {}
         self._logs: dict[int, Log] = {}
-        self._endings: dict[tuple[Opening, tuple[Rest, ...]], dict[Ending, Conversation]] = {}
+        self._endings: dict[
+            tuple[Opening, tuple[Rest, ...]], dict[ConversationEnd, Conversation]
+        ] = {}
         self._start = (CensusNode(),) * scope.nodes
         self.before: dict[State, State | None] = {self.state_of(self._start, ()): None}
 
@@ -169,7 +171,7 @@ class Search:
 
     # --- steps -----------------------------------------------------------------
 
-    def _steps(self, members: Sequence[CensusNode], committed: Log) -> Iterator[Step]:
+    def _steps(self, members: Sequence[CensusNode], committed: Log) -> Iterator[Transition]:
         """Yield every step that the cluster can take in one conversation.
 
         If several groups have members in identical states, only one group is tried.
@@ -187,7 +189,7 @@ class Search:
                 elif not broken and ending.read is not None and _lacks(ending.read, committed):
                     broken = LINEARIZABILITY
                 after = with_rests(members, group, ending.rests)
-                yield Step(replace(way, members=group), after, longest or committed, broken)
+                yield Transition(replace(way, members=group), after, longest or committed, broken)
 
     def _groups(
         self, members: Sequence[CensusNode], committed: Log
@@ -220,7 +222,7 @@ class Search:
 
     def _endings_of(
         self, members: Sequence[CensusNode], group: Sequence[Number], opening: Opening
-    ) -> dict[Ending, Conversation]:
+    ) -> dict[ConversationEnd, Conversation]:
         rests = rests_of(members, group)
         found = self._endings.get((opening, rests))
         if found is None:

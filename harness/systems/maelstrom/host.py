@@ -89,7 +89,7 @@ class Way:
             self._writer = None
 
 
-class Host:
+class MaelstromHost:
     """A running node, and its connections to other nodes, services and clients."""
 
     def __init__(self, plan: NodeLaunch, process: asyncio.subprocess.Process) -> None:
@@ -162,7 +162,7 @@ async def run(plan: NodeLaunch) -> int:
         *plan.program, stdin=pipe, stdout=pipe, limit=LINE_MAX
     )
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, process.terminate)
-    host = Host(plan, process)
+    host = MaelstromHost(plan, process)
     carrying = asyncio.create_task(host.carry())
     greeting = asyncio.create_task(host.greet())
     await asyncio.wait((carrying, greeting), return_when=asyncio.FIRST_COMPLETED)

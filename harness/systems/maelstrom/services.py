@@ -58,7 +58,7 @@ def error(code: int, text: str) -> dict[str, Any]:
     return {"type": "error", "code": code, "text": text}
 
 
-class Linearizable:
+class LinearizableStore:
     """The service ``lin-kv``: every request sees all earlier ones."""
 
     def __init__(self) -> None:
@@ -69,7 +69,7 @@ class Linearizable:
         return changed(self._values, body)
 
 
-class Sequential:
+class SequentialStore:
     """The service ``seq-kv``: reads may see the past, but no client goes back in time.
 
     A write applies to the latest state, and its client never sees an older state afterwards.
@@ -123,7 +123,7 @@ def _keep_latest(held: dict[str, tuple[int, Any]], heard: Mapping[str, tuple[int
             held[key] = stamp, value
 
 
-class Oracle:
+class TimestampOracle:
     """The service ``lin-tso``: each answer is a larger number than all before."""
 
     def __init__(self) -> None:
@@ -137,8 +137,8 @@ class Oracle:
 def all_services(rng: random.Random) -> dict[str, Callable[[str, Body], dict[str, Any]]]:
     """Return the function that answers for each service, by its name."""
     return {
-        "lin-kv": Linearizable().answer,
-        "seq-kv": Sequential(rng).answer,
+        "lin-kv": LinearizableStore().answer,
+        "seq-kv": SequentialStore(rng).answer,
         "lww-kv": LastWriteWins(rng).answer,
-        "lin-tso": Oracle().answer,
+        "lin-tso": TimestampOracle().answer,
     }

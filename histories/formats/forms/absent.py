@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Form, Reading, Vocabulary
 
 
@@ -20,9 +20,9 @@ class NilIsAbsent:
         """Return the vocabulary of the inner form."""
         return self.form.vocabulary
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Form:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
         del nil_is_absent
         return self.form.suited_to(entries, nil_is_absent=True)
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         return self.form.read(asked, answered)

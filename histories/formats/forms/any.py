@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Form, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.banks import Banks
 from hearsay.histories.formats.forms.containers import Queues, Sets
@@ -34,16 +34,16 @@ class AnyForm:
             steps=frozenset().union(*(form.vocabulary.steps for form in _FORMS)),
         )
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Form:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
         calls = [entry for entry in entries if entry.type == "invoke"]
         suited = [form.suited_to(entries, nil_is_absent=nil_is_absent) for form in _FORMS]
         return next((form for form in suited if _can_read(form, calls)), suited[1])
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         raise AssertionError("call suited_to first, and read with the form that it returns")
 
 
-def _can_read(form: Form, calls: Iterable[Entry]) -> bool:
+def _can_read(form: Form, calls: Iterable[HistoryEntry]) -> bool:
     try:
         for call in calls:
             if call.f != "drain":

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from hearsay.histories.call import Call, Ok, Read, Transfer, Txn
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import NIL, Objects, in_words, integer, scalar
 
@@ -28,7 +28,7 @@ class Banks(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"transfer", "txn"}), steps=frozenset({"read"}))
     only_key: ClassVar = ""
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         form = super(Banks, self).suited_to(entries, nil_is_absent=nil_is_absent)
         accounts: dict[str, dict[str, None]] = {}
         for entry in entries:
@@ -44,7 +44,7 @@ class Banks(Objects):
             accounts.setdefault(bank, {}).update(dict.fromkeys(map(in_words, named)))
         return replace(form, accounts=accounts)
 
-    def exchange(self, call: Call, asked: Data, answered: Entry | None) -> Reading:
+    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
         if isinstance(call, Transfer) or answered is None or answered.type != "ok":
             return super(Banks, self).exchange(call, asked, answered)
         match self.split(answered)[1]:
@@ -59,7 +59,7 @@ class Banks(Objects):
             case _:
                 return LeftOut("reads whose answer is not a map of balances")
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f, value:
             case "read" | "get", _:
                 return Txn(key, ())

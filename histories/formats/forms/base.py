@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self, TypeGuard
 
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Scalar, Value
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
@@ -32,26 +32,26 @@ class Objects:
     only_key: ClassVar[str]
     """The key of the object if calls name none."""
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         return replace(self, keyed=are_keyed(entries), nil_is_absent=nil_is_absent)
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         key, value = self.split(asked)
         call = self.call(key, value, asked)
         yield self.exchange(call, value, answered)
 
-    def exchange(self, call: Call, asked: Data, answered: Entry | None) -> Reading:
+    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
         """Return ``call`` with its outcome; ``asked`` is the invocation's value without its key."""
         if answered is None or answered.type != "ok":
             return Exchange(call, unanswered(answered))
         told = self.answer(call, asked, self.split(answered)[1], answered)
         return told if isinstance(told, LeftOut) else Exchange(call, told)
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         """Return the call that the invocation ``asked`` stands for.  Raises Unreadable."""
         raise NotImplementedError
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         """Return the outcome of a call that ended "ok" with the value ``told``.
 
         Raises:
@@ -59,7 +59,7 @@ class Objects:
         """
         return Ok()
 
-    def split(self, entry: Entry) -> tuple[str, Data]:
+    def split(self, entry: HistoryEntry) -> tuple[str, Data]:
         """Return the key of an entry, and its value without the key."""
         match entry.value:
             case [key, value] if self.keyed:
@@ -67,7 +67,7 @@ class Objects:
             case value:
                 return self.only_key if entry.key is None else entry.key, value
 
-    def unknown(self, asked: Entry) -> Unreadable:
+    def unknown(self, asked: HistoryEntry) -> Unreadable:
         """Return the error for a function that this form does not have."""
         return Unreadable(
             f"{asked.f!r} is not an operation of this test, which has {self.vocabulary}; if it "
@@ -77,7 +77,7 @@ class Objects:
         )
 
 
-def unanswered(completion: Entry | None) -> Outcome:
+def unanswered(completion: HistoryEntry | None) -> Outcome:
     """Return the outcome of a call that did not end "ok", or has no completion."""
     if completion is None:
         return UNFINISHED
@@ -86,7 +86,7 @@ def unanswered(completion: Entry | None) -> Outcome:
     return Indeterminate(completion.error or "unknown")
 
 
-def are_keyed(entries: Sequence[Entry]) -> bool:
+def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     """Return whether every value is a pair of a key and the value proper.
 
     In a compare-and-set the value proper must be a pair, too, since ``[3 4]`` alone has no key.
@@ -127,7 +127,7 @@ def is_integer(value: Data) -> TypeGuard[int]:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
-def integer(value: Data, entry: Entry) -> int:
+def integer(value: Data, entry: HistoryEntry) -> int:
     """Return ``value``, which must be an integer.  Raises Unreadable."""
     if is_integer(value):
         return value

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from hearsay.histories.call import Add, Append, Call, Contains, Dequeue, Enqueue, Ok, Read, Remove
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import NIL, Objects, elements, in_edn, scalar
 
@@ -19,7 +19,7 @@ class Sets(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "add", "remove", "contains"}))
     only_key: ClassVar = "set"
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "read" | "get":
                 return Read(key)
@@ -32,7 +32,7 @@ class Sets(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         match call:
             case Read():
                 if not isinstance(told, list | dict | None):
@@ -58,7 +58,7 @@ class Lists(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "append"}))
     only_key: ClassVar = "list"
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "read" | "get":
                 return Read(key)
@@ -67,7 +67,7 @@ class Lists(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if not isinstance(call, Read):
             return Ok()
         return NIL if told is None else Ok((elements(told),))
@@ -84,7 +84,7 @@ class Queues(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"enqueue", "dequeue"}))
     only_key: ClassVar = "queue"
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterator[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         if asked.f != "drain":
             yield from super(Queues, self).read(asked, answered)
             return
@@ -103,7 +103,7 @@ class Queues(Objects):
         for element in taken:
             yield Exchange(Dequeue(key), Ok((scalar(element),)))
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "enqueue" | "push" | "insert" | "offer":
                 return Enqueue(key, scalar(value))
@@ -112,5 +112,5 @@ class Queues(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         return Ok((scalar(told),)) if isinstance(call, Dequeue) and told is not None else Ok()

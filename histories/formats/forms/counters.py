@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import NIL, Objects, in_words, integer, is_integer, scalar
 
@@ -27,15 +27,15 @@ class Counters(Objects):
     )
     only_key: ClassVar = "counter"
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterator[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         match answered:
-            case Entry(type="ok", value=dict() as sums) if asked.f in _TELL_SUMS:
+            case HistoryEntry(type="ok", value=dict() as sums) if asked.f in _TELL_SUMS:
                 reads = tuple(Read(in_words(key)) for key in sums)
                 yield Exchange(Txn("", reads), Ok(tuple(map(scalar, sums.values()))))
             case _:
                 yield from super(Counters, self).read(asked, answered)
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "read" | "get":
                 return Read(key)
@@ -46,7 +46,7 @@ class Counters(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if isinstance(call, Increment):
             # If the invocation has a number, the answer only repeats it: it is not the sum.
             return Ok((told,)) if asked is None and is_integer(told) else Ok()
@@ -66,7 +66,7 @@ class Locks(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"acquire", "release"}))
     only_key: ClassVar = "lock"
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         permits = value if is_integer(value) and value > 0 else 1
         match asked.f:
             case "acquire" | "lock":
@@ -76,7 +76,7 @@ class Locks(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if not isinstance(call, Acquire):
             return Ok()
         if isinstance(told, dict):
@@ -93,12 +93,12 @@ class Identifiers(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"generate-id"}))
     only_key: ClassVar = "ids"
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         if asked.f not in ("generate", "generate-id"):
             raise self.unknown(asked)
         return GenerateId(key)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if told is None:
             raise Unreadable("the answer must be the new identifier", answered)
         return Ok((scalar(told),))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import LeftOut, Reading, Vocabulary
 from hearsay.histories.formats.forms.base import Objects, scalar
 from hearsay.histories.formats.forms.transactions import REGISTERS
@@ -24,15 +24,15 @@ class Echoes(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"read", "write"}))
     only_key: ClassVar = "echo"
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         if asked.f == "txn":
             return iter(REGISTERS.read(asked, answered))
         return super(Echoes, self).read(asked, answered)
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         if asked.f != "echo":
             raise self.unknown(asked)
         return Txn(key, (Write(key, scalar(value)), Read(key)))
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         return Ok((scalar(told["echo"] if isinstance(told, dict) and "echo" in told else told),))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Self
 
 from hearsay.histories.call import Ok
-from hearsay.histories.formats.entry import Entry
+from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Exchange, Form, LeftOut, Reading, Vocabulary
 
 EARLY: Final = LeftOut("reads before the final ones, which may be stale")
@@ -25,14 +25,14 @@ class FinalReads:
         """Return the vocabulary of the inner form."""
         return self.form.vocabulary
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         return replace(
             self,
             form=self.form.suited_to(entries, nil_is_absent=nil_is_absent),
             marked=any(entry.final for entry in entries),
         )
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         final = not self.marked or asked.final or (answered is not None and answered.final)
         for reading in self.form.read(asked, answered):
             yield reading if final or not _has_answered(reading) else EARLY

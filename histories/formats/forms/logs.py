@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Ok, Poll, Send, Txn, Value
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import in_edn, in_words, is_integer, scalar, unanswered
 from hearsay.histories.formats.forms.transactions import STORE
@@ -36,7 +36,7 @@ class Logs:
 
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"send", "poll"}))
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
         consumers: dict[int, dict[str, int]] = {}
         subscribed: set[int] = set()
@@ -44,14 +44,14 @@ class Logs:
         for entry in entries:
             at = consumers.setdefault(entry.process, {})
             match entry:
-                case Entry(f="assign", type="ok" | "info", value=list() as logs):
+                case HistoryEntry(f="assign", type="ok" | "info", value=list() as logs):
                     kept = set(map(in_words, logs))
                     consumers[entry.process] = {log: at[log] for log in at if log in kept}
                     subscribed.discard(entry.process)
-                case Entry(f="subscribe"):
+                case HistoryEntry(f="subscribe"):
                     subscribed.add(entry.process)
                     at.clear()
-                case Entry(type="ok" | "fail" | "info") if entry.f not in _CONTROL:
+                case HistoryEntry(type="ok" | "fail" | "info") if entry.f not in _CONTROL:
                     starts[entry.number] = dict(at)
                     # A consumer whose transaction does not commit goes back to where it was.
                     if entry.type == "ok" and entry.process not in subscribed:
@@ -60,7 +60,7 @@ class Logs:
                     pass
         return replace(self, starts=starts)
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterator[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         if asked.f in _CONTROL:
             return
         ended = answered is not None and answered.value is not None
@@ -95,7 +95,7 @@ class RawLogs(Logs):
     )
 
 
-def _steps(entry: Entry) -> list[list[Data]]:
+def _steps(entry: HistoryEntry) -> list[list[Data]]:
     """Return the steps of a transaction.  A single send or poll is a transaction of one step."""
     match entry.value:
         case list() as steps if all(isinstance(step, list) and step for step in steps):
@@ -124,7 +124,7 @@ def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:
             return Send(in_words(step[1]), scalar(message)), None
 
 
-def _ends(entry: Entry) -> Iterator[tuple[str, int]]:
+def _ends(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
     """Yield, for each log that was polled, the offset after its last message."""
     try:
         polled = list(_polled(entry))
@@ -135,14 +135,14 @@ def _ends(entry: Entry) -> Iterator[tuple[str, int]]:
             yield log, messages[-1][0] + 1
 
 
-def _polled(entry: Entry) -> Iterator[tuple[str, list[list[Data]]]]:
+def _polled(entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
     """Yield the logs and messages of all polls of an entry."""
     for step in _steps(entry):
         if step[0] == "poll":
             yield from _of_poll(step, entry)
 
 
-def _of_poll(step: list[Data], entry: Entry) -> Iterator[tuple[str, list[list[Data]]]]:
+def _of_poll(step: list[Data], entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
     match step[1:]:
         case [] | [None]:
             return
@@ -153,7 +153,7 @@ def _of_poll(step: list[Data], entry: Entry) -> Iterator[tuple[str, list[list[Da
             raise Unreadable("a poll must answer a map, {key [[offset message] ...]}", entry)
 
 
-def _messages(told: Data, entry: Entry) -> list[list[Data]]:
+def _messages(told: Data, entry: HistoryEntry) -> list[list[Data]]:
     if isinstance(told, list):
         pairs = [each for each in told if isinstance(each, list) and len(each) == 2]
         if len(pairs) == len(told):

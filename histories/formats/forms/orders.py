@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
 from hearsay.histories.call import Call, Ok, Read, Txn, Write
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Vocabulary
 from hearsay.histories.formats.forms.base import NIL, Objects, in_words
 from hearsay.histories.formats.forms.transactions import REGISTERS
@@ -25,7 +25,7 @@ class Snapshots(Objects):
     )
     only_key: ClassVar = ""
 
-    def read(self, asked: Entry, answered: Entry | None) -> Iterable[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         if asked.f == "txn":
             return REGISTERS.read(asked, answered)
         return super(Snapshots, self).read(asked, answered)
@@ -42,7 +42,7 @@ class Presence(Snapshots):
     written: dict[str, dict[str, None]] = field(default_factory=dict)
     """The registers of each key, in the order of their first write."""
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         form = super(Presence, self).suited_to(entries, nil_is_absent=nil_is_absent)
         written: dict[str, dict[str, None]] = {}
         for entry in entries:
@@ -51,7 +51,7 @@ class Presence(Snapshots):
                 written.setdefault(key, {})[_register(key, value)] = None
         return replace(form, written=written)
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "write" | "insert" | "add":
                 return Write(_register(key, value), 1)
@@ -60,7 +60,7 @@ class Presence(Snapshots):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         match call, told:
             case Write(), _:
                 return Ok()
@@ -82,24 +82,24 @@ class Subkeys(Snapshots):
     where there is none.
     """
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent
         return self
 
-    def exchange(self, call: Call, asked: Data, answered: Entry | None) -> Reading:
+    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
         match answered:
-            case Entry(type="ok", value=[key, list() as seen]) if isinstance(call, Txn):
+            case HistoryEntry(type="ok", value=[key, list() as seen]) if isinstance(call, Txn):
                 last = len(seen) - 1
                 reads = tuple(Read(_register(in_words(key), last - at)) for at in range(len(seen)))
                 return Exchange(
                     Txn("", reads), Ok(tuple(None if value is None else 1 for value in seen))
                 )
-            case Entry(type="ok") if isinstance(call, Txn):
+            case HistoryEntry(type="ok") if isinstance(call, Txn):
                 return LeftOut("reads whose answer is not a key with its subkeys")
             case _:
                 return super(Subkeys, self).exchange(call, asked, answered)
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "write" | "insert":
                 return Write(in_words(value), 1)

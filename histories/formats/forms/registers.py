@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from hearsay.histories.call import Append, Call, CompareAndSet, Ok, Read, Write
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import LeftOut, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import NIL, Objects, scalar
 
@@ -18,7 +18,7 @@ class Registers(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     only_key: ClassVar = "register"
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "read" | "get" | "read-init":
                 return Read(key)
@@ -35,7 +35,7 @@ class Registers(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         match call:
             case Read():
                 return NIL if told is None and not self.nil_is_absent else Ok((scalar(told),))
@@ -52,7 +52,7 @@ class Texts(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "append"}))
     only_key: ClassVar = "text"
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "read" | "get":
                 return Read(key)
@@ -63,7 +63,7 @@ class Texts(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: Entry) -> Ok | LeftOut:
+    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if not isinstance(call, Read):
             return Ok()
         return NIL if told is None and not self.nil_is_absent else Ok((scalar(told),))

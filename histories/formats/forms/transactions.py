@@ -20,7 +20,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.formats.entry import PROCESS_MAX, Data, Entry
+from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import elements, in_edn, in_words, scalar, unanswered
 
@@ -47,11 +47,11 @@ class Transactions:
         """Return transactions of reads and ``writes``."""
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent  # Here a read of nil always found nothing.
         return self
 
-    def read(self, asked: Entry, answered: Entry | None) -> tuple[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> tuple[Reading]:
         if type(asked) is type(answered) is UsualOnLists and answered.type == "ok":
             usual = _usual(asked.value, answered.value)
             if usual is not None:
@@ -59,7 +59,7 @@ class Transactions:
         micro = tuple(self._step(step, asked) for step in self._steps(asked))
         return (Exchange(Txn(STORE, micro), self._outcome(micro, answered)),)
 
-    def _outcome(self, micro: tuple[Micro, ...], answered: Entry | None) -> Outcome:
+    def _outcome(self, micro: tuple[Micro, ...], answered: HistoryEntry | None) -> Outcome:
         if answered is None or answered.type != "ok":
             return unanswered(answered)
         reads = any(type(step) is Read for step in micro)
@@ -77,7 +77,7 @@ class Transactions:
             return scalar(value)
         return () if value is None and "write" not in self.writes else elements(value)
 
-    def _steps(self, entry: Entry) -> list[list[Data]]:
+    def _steps(self, entry: HistoryEntry) -> list[list[Data]]:
         match entry.value:
             case [_Append() | _Read(), *_]:
                 plain: list[list[Data]] = msgspec.to_builtins(entry.value)
@@ -96,7 +96,7 @@ class Transactions:
         cells: list[list[Data]] = [["r", f"{in_words(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{in_words(key)}.{cell}", element]]
 
-    def _step(self, step: Data, entry: Entry) -> Micro:
+    def _step(self, step: Data, entry: HistoryEntry) -> Micro:
         match step:
             case ["r" | "read", key, *_]:
                 return Read(in_words(key))
@@ -131,7 +131,7 @@ _Steps: TypeAlias = list[_Append | _Read]
 
 
 class UsualOnLists(
-    Entry, frozen=True, kw_only=True, gc=False, rename={"number": "index", "final": "final?"}
+    HistoryEntry, frozen=True, kw_only=True, gc=False, rename={"number": "index", "final": "final?"}
 ):
     """A client's entry in the shape that nearly all entries of a list-append history have.
 

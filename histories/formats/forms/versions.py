@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Ok, Put, Read
-from hearsay.histories.formats.entry import Data, Entry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import (
     Objects,
@@ -37,7 +37,7 @@ class Versions(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "put"}))
     only_key: ClassVar = "register"
 
-    def suited_to(self, entries: Sequence[Entry], *, nil_is_absent: bool = False) -> Self:
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         # A put without a key is a pair, too: only a pair within a pair shows that there are keys.
         puts = (entry.value for entry in entries if entry.type == "invoke" and entry.f in _PUTS)
         keyed = any(
@@ -46,7 +46,7 @@ class Versions(Objects):
         )
         return replace(self, keyed=keyed, nil_is_absent=nil_is_absent)
 
-    def split(self, entry: Entry) -> tuple[str, Data]:
+    def split(self, entry: HistoryEntry) -> tuple[str, Data]:
         if entry.key is None:
             match entry.value:
                 case [key, value, version]:
@@ -59,7 +59,7 @@ class Versions(Objects):
                     pass
         return super(Versions, self).split(entry)
 
-    def exchange(self, call: Call, asked: Data, answered: Entry | None) -> Reading:
+    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
         if answered is None:
             return Exchange(call, unanswered(answered))
         told = self.split(answered)[1]
@@ -83,7 +83,7 @@ class Versions(Objects):
             case _:
                 return NO_VERSION
 
-    def call(self, key: str, value: Data, asked: Entry) -> Call:
+    def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         if asked.f in _GETS:
             return Read(key)
         if asked.f not in _PUTS:

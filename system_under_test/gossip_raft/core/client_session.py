@@ -2,15 +2,15 @@
 
 Laws, in the order in which a reader of histories needs them:
 
-1.  ``Answered`` carries a definite answer to the current operation, given to one of its
+1.  ``CallAnswered`` carries a definite answer to the current operation, given to one of its
     transmissions and received before the operation's deadline.
-2.  ``Refused`` means that no transmission was executed or ever will be. It is reported only when
-    each one was refused (``NotLeader``, ``Unavailable``) or never left.
-3.  Everything else ends as ``TimedOut``: the operation may have been executed, or may yet be, at
-    most once. One transmission of unknown fate is enough, whatever was answered to later ones.
+2.  ``CallRefused`` means that no transmission was executed or ever will be. It is reported only
+    when each one was refused (``NotLeader``, ``Unavailable``) or never left.
+3.  Everything else ends as ``CallTimedOut``: the operation may have been executed, or may yet be,
+    at most once. One transmission of unknown fate is enough, whatever was answered to later ones.
     Without retries there are no later ones.
-4.  After ``TimedOut`` the session is dead: a request of its client may still be under way, so the
-    client's name must never be used again.
+4.  After ``CallTimedOut`` the session is dead: a request of its client may still be under way, so
+    the client's name must never be used again.
 5.  All transmissions of one write carry the same (client, sequence), so that the cluster executes
     it once (Ongaro 2014, 6.3). Each has a fresh ``RequestId``, so that its answer is not taken for
     another's.
@@ -93,27 +93,27 @@ class WakeAt:
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class CallAnswered:
     """The operation took effect exactly once and this is its answer (law 1)."""
 
     reply: Results | Values | LogEntries
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class CallRefused:
     """The operation has not been executed and never will be (law 2)."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class TimedOut:
+class CallTimedOut:
     """The operation may have been executed, or may yet be (law 3); the session is dead."""
 
     reason: str
 
 
-Ending: TypeAlias = Answered | Refused | TimedOut
+Ending: TypeAlias = CallAnswered | CallRefused | CallTimedOut
 SessionEffect: TypeAlias = Transmit | WakeAt | Ending
 
 
@@ -247,7 +247,7 @@ class ClientSession:
                 self._operation = None
                 if self._policy.follows:
                     self._contact = NodeId(message.source)
-                return (Answered(reply),)
+                return (CallAnswered(reply),)
             case NotLeader(leader=leader):
                 return self._refused(
                     message.request, f"{message.source} does not lead", leader, now
@@ -369,8 +369,8 @@ class ClientSession:
         self._operation = None
         if operation.lost or operation.unsettled:
             self._dead = True
-            return (TimedOut(operation.problem or f"no answer from {operation.target}"),)
-        return (Refused(operation.problem),)
+            return (CallTimedOut(operation.problem or f"no answer from {operation.target}"),)
+        return (CallRefused(operation.problem),)
 
     def _after(self, node: NodeId) -> NodeId:
         return self._nodes[(self._nodes.index(node) + 1) % len(self._nodes)]

@@ -47,12 +47,12 @@ from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, Re
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
     Append,
-    Applied,
     Cas,
     Delete,
     Dequeue,
     Enqueue,
     Entry,
+    Executed,
     Get,
     HardState,
     Increment,
@@ -125,9 +125,9 @@ def commands(of: tuple[LogCommand, ...]) -> str:
 
 def result(r: Result) -> str:
     match r:
-        case Applied(values=()):
+        case Executed(values=()):
             return "ok"
-        case Applied(values=values):
+        case Executed(values=values):
             return f"ok {' '.join(map(value, values))}"
         case Refused(reason=reason):
             return f"refused ({reason})"

@@ -10,7 +10,7 @@ from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.changes import Changes
 from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
 from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
-from hearsay.system_under_test.gossip_raft.core.leadership.transfer import Transfer
+from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
 from hearsay.system_under_test.gossip_raft.core.log.digest import entry_digest, results_digest
 from hearsay.system_under_test.gossip_raft.core.messages import (
     BETWEEN_NODES,
@@ -109,7 +109,7 @@ class Node:
         self._writes = Writes(state, self._machine)
         self._recovery = Recovery(state, self._gossip)
         self._changes = Changes(state, self._gossip)
-        self._transfer = Transfer(state, self._gossip, self._reads.lease)
+        self._transfer = LeadershipTransfer(state, self._gossip, self._reads.lease)
         if state.snapshot is not None:
             self._machine.restore(state.snapshot.image)
         self._handed_over = state.applied

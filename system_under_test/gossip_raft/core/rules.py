@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from hearsay.system_under_test.gossip_raft.core.client_rules import ClientRules
-from hearsay.system_under_test.gossip_raft.core.log.image import Answer
+from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
     GossipRecord,
@@ -474,7 +474,9 @@ class Rules(ClientRules):
         del before, initial
         return there
 
-    def answers_in_snapshot(self, answers: Mapping[ClientId, Answer]) -> Mapping[ClientId, Answer]:
+    def answers_in_snapshot(
+        self, answers: Mapping[ClientId, SessionAnswer]
+    ) -> Mapping[ClientId, SessionAnswer]:
         """Return the answers that a snapshot stores: all, because a request may be repeated after
         the snapshot (PROTOCOL rules 10 and 11).
         """

@@ -10,8 +10,8 @@ from collections.abc import MutableMapping
 from typing import Final, TypeAlias, assert_never
 
 from hearsay.system_under_test.gossip_raft.core.log.image import (
-    Answer,
     Image,
+    SessionAnswer,
     decode_image,
     encode_image,
 )
@@ -21,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     APPLIED,
     AddToSet,
     Append,
-    Applied,
     Cas,
     ClientId,
     Compacted,
@@ -29,6 +28,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Dequeue,
     Enqueue,
     Entry,
+    Executed,
     Get,
     Increment,
     LogCommand,
@@ -56,10 +56,10 @@ class StateMachine:
         self._rules = rules
         self._window = window
         self._values: dict[str, Value] = {}
-        self._answers: dict[ClientId, Answer] = {}
+        self._answers: dict[ClientId, SessionAnswer] = {}
         self._raw = RawLog(window)
 
-    def apply(self, entry: Entry) -> Answer:
+    def apply(self, entry: Entry) -> SessionAnswer:
         """Execute ``entry`` and return the answer; a repeat only gets the first answer again."""
         session = entry.session
         if session is not None:
@@ -71,7 +71,7 @@ class StateMachine:
                     f"request {session.sequence} is outdated: {session.client} has already sent"
                     f" {first.sequence}"
                 )
-                return Answer(
+                return SessionAnswer(
                     session.sequence,
                     Position(entry.term, entry.index),
                     (stale,) * len(entry.commands),
@@ -79,12 +79,12 @@ class StateMachine:
         results = tuple(map(self._execute, entry.commands))
         self._raw.add(entry)
         position = Position(entry.term, entry.index)
-        answer = Answer(0 if session is None else session.sequence, position, results)
+        answer = SessionAnswer(0 if session is None else session.sequence, position, results)
         if session is not None:
             self._answers[session.client] = answer
         return answer
 
-    def answer_of(self, client: ClientId) -> Answer | None:
+    def answer_of(self, client: ClientId) -> SessionAnswer | None:
         """Return the answer to the newest request of ``client``, which is replicated state."""
         return self._answers.get(client)
 
@@ -143,7 +143,7 @@ class StateMachine:
                 self._values.update(self._rules.changes_of_refused(changes))
                 return result
         self._values.update(changes)
-        return Applied(tuple(observed))
+        return Executed(tuple(observed))
 
 
 def _write(store: Store, command: Update) -> Result:
@@ -155,7 +155,7 @@ def _write(store: Store, command: Update) -> Result:
             observed = store.get(key)
             if observed == expected:
                 store[key] = replacement
-            return Applied((observed,))
+            return Executed((observed,))
         case Delete(key=key):
             store.pop(key, None)
             return APPLIED
@@ -191,7 +191,7 @@ def _queue(store: Store, command: Enqueue | Dequeue) -> Result:
     if not held:
         return APPLIED
     store[command.key] = held[1:]
-    return Applied(held[:1])
+    return Executed(held[:1])
 
 
 def _increment(store: Store, key: str, by: int) -> Result:
@@ -204,7 +204,7 @@ def _increment(store: Store, key: str, by: int) -> Result:
     if not -INTEGER_MAX - 1 <= total <= INTEGER_MAX:
         return Refused(f"increment of {key!r} by {by}: {total} is out of range")
     store[key] = total
-    return Applied((total,))
+    return Executed((total,))
 
 
 def _sequence(store: Store, key: str) -> tuple[Scalar, ...] | None:

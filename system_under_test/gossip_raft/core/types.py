@@ -162,7 +162,7 @@ LogCommand: TypeAlias = Command | SetMembership
 
 
 @dataclass(frozen=True, slots=True)
-class Applied:
+class Executed:
     """The result of a command that was executed.
 
     ``values`` has one value per observation (cas, get, increment, and dequeue unless the queue was
@@ -179,8 +179,8 @@ class Refused:
     reason: str
 
 
-Result: TypeAlias = Applied | Refused
-APPLIED: Final = Applied()
+Result: TypeAlias = Executed | Refused
+APPLIED: Final = Executed()
 """The result of every command that observes nothing."""
 
 

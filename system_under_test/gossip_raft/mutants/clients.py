@@ -13,8 +13,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
-    Applied,
     ClientId,
+    Executed,
     LogIndex,
     Position,
     Session,
@@ -125,7 +125,7 @@ class SaysExecuted(Rules):
     """
 
     def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
-        return Results(position, (Applied(),))
+        return Results(position, (Executed(),))
 
 
 class AnswersByIndex(Rules):

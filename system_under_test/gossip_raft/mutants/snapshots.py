@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hearsay.system_under_test.gossip_raft.core.log.image import Answer
+from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
@@ -52,7 +52,9 @@ class LeavesOutSessions(Rules):
     Revealed by: a request that takes effect twice; states that differ between nodes.
     """
 
-    def answers_in_snapshot(self, answers: Mapping[ClientId, Answer]) -> Mapping[ClientId, Answer]:
+    def answers_in_snapshot(
+        self, answers: Mapping[ClientId, SessionAnswer]
+    ) -> Mapping[ClientId, SessionAnswer]:
         del answers
         return {}
 

@@ -21,7 +21,7 @@ from hearsay.system_under_test.gossip_raft.runtime.faults.commands import (
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.logs import log_to
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.names import NodeId
-from hearsay.system_under_test.processes.errors import ExitCode, LiveError
+from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.own import (
     PARENT_HELP,
     die_with_parent,
@@ -33,19 +33,19 @@ from hearsay.system_under_test.processes.own import (
 log = logging.getLogger("hearsay.system_under_test.gossip_raft.runtime")
 
 
-def main() -> ExitCode:
+def main() -> ChildExitCode:
     arguments = _parser().parse_args()
     try:
         if arguments.parent is not None:
             die_with_parent(arguments.parent)
         return asyncio.run(_serve(arguments))
     except ConfigurationError as error:
-        return fail(error, ExitCode.CONFIGURATION)
+        return fail(error, ChildExitCode.CONFIGURATION)
     except LiveError as error:
-        return fail(error, ExitCode.ENVIRONMENT)
+        return fail(error, ChildExitCode.ENVIRONMENT)
 
 
-async def _serve(arguments: argparse.Namespace) -> ExitCode:
+async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     configuration = load_configuration(arguments.configuration)
     node = NodeId(arguments.node)
     configuration.node_config(node)  # Report a mistake before creating any file.

@@ -36,7 +36,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwo
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, service_name
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import security_of
 from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.processes.errors import ExitCode
+from hearsay.system_under_test.processes.errors import ChildExitCode
 
 if TYPE_CHECKING:
     from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import Observation
@@ -85,7 +85,7 @@ class NodeServer:
         security = self._security = security_of(configuration, node)
         self._incarnation = 0
         self._arrived: list[Message] = []
-        self._ended: asyncio.Future[ExitCode] = asyncio.get_running_loop().create_future()
+        self._ended: asyncio.Future[ChildExitCode] = asyncio.get_running_loop().create_future()
         self._clock = MonotonicClock() if faults is None else faults.clock
         self._network = GrpcNetwork(
             node, peers, Codec(configuration.cluster), config.request_timeout_ns, security
@@ -199,9 +199,9 @@ class NodeServer:
         """Stop the node immediately, with exit code 0. Do nothing if it has ended."""
         if not self._ended.done():
             self._host.stop()
-            self._ended.set_result(ExitCode.STOPPED)
+            self._ended.set_result(ChildExitCode.STOPPED)
 
-    async def wait(self) -> ExitCode:
+    async def wait(self) -> ChildExitCode:
         """Wait until the node has stopped, for whatever reason; return its exit code."""
         return await asyncio.shield(self._ended)
 
@@ -276,5 +276,5 @@ class NodeServer:
         self._clock.cancel()
         is_environment = isinstance(error, StorageError)
         self._ended.set_result(
-            ExitCode.ENVIRONMENT if is_environment else ExitCode.BROKEN_INVARIANT
+            ChildExitCode.ENVIRONMENT if is_environment else ChildExitCode.BROKEN_INVARIANT
         )

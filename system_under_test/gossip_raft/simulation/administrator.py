@@ -23,7 +23,7 @@ TIMEOUT_NS: Final = 5_000 * MS
 LOOK_AGAIN_NS: Final = 50 * MS
 
 
-class Administrator:
+class SimulatedAdministrator:
     """A client for cluster changes. The simulation keeps running while ``ask`` waits.
 
     Its requests bypass all link faults, like those of the live administrator: ``deliver`` hands

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Final, assert_never
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     ClientSession,
     Ending,
-    Refused,
     Request,
     SessionEffect,
     SessionTimeouts,
-    TimedOut,
     Transmit,
     WakeAt,
 )
@@ -145,7 +145,7 @@ class SimulatedClient:
                     self._send(self._forwarded(message) if self._forwarding else message)
                 case WakeAt(time=time):
                     self._timer.set(time)
-                case Answered() | Refused() | TimedOut():
+                case CallAnswered() | CallRefused() | CallTimedOut():
                     self._ended = None
                     self._timer.cancel()
                     self._open.clear()

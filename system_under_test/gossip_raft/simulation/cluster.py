@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from hearsay.system_under_test.conditions import Condition, Crowded, HalfOpen, Refused
+from hearsay.system_under_test.conditions import Condition, Crowded, HalfOpen, Refusing
 from hearsay.system_under_test.control import CLIENTS, Evidence, Link, Moment
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, InvariantViolation
 from hearsay.system_under_test.gossip_raft.ports import Storage, SyncFailed
 from hearsay.system_under_test.gossip_raft.simulation import administrator
-from hearsay.system_under_test.gossip_raft.simulation.administrator import Administrator
+from hearsay.system_under_test.gossip_raft.simulation.administrator import SimulatedAdministrator
 from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.life import Life
@@ -138,7 +138,7 @@ class SimulatedCluster:
         """For each node, the problems that it found on its disk when it started."""
         self.lives: Final[dict[NodeId, Life]] = {}
         self._restarts: dict[NodeId, Life] = {}
-        self._administrator = Administrator(self.scheduler, self._leader, self._reach)
+        self._administrator = SimulatedAdministrator(self.scheduler, self._leader, self._reach)
         for node in self.nodes:
             self._begin_life(node)
 
@@ -253,7 +253,7 @@ class SimulatedCluster:
             # These conditions break connections when they begin; only clients notice that.
             broken = 0
             match condition:
-                case Refused() if link.source == CLIENTS:
+                case Refusing() if link.source == CLIENTS:
                     broken = self._break_connections(NodeId(link.target), clients)
                 case Crowded(connections_max=most) if link.source == CLIENTS:
                     broken = self._break_connections(NodeId(link.target), clients[most:])

@@ -14,7 +14,7 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -72,7 +72,7 @@ def _proofs(condition: Condition) -> tuple[str, ...]:
     match condition:
         case Cut() | Flapping():
             return ("dropped",)
-        case Refused() | Crowded():
+        case Refusing() | Crowded():
             return "refused", "broken"
         case Slow():
             return ("slowed",)

@@ -30,8 +30,8 @@ from hearsay.system_under_test.gossip_raft.simulation.route import (
     METHODS,
     Deliver,
     Impairment,
+    MessageOdds,
     Route,
-    Weather,
     wire_bytes,
 )
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
@@ -70,7 +70,7 @@ class NetworkOptions:
     latency_min_ns: int = 200_000
     latency_max_ns: int = 2 * MS
     jitter: float = 1.0
-    weather: Weather = FAIR
+    weather: MessageOdds = FAIR
     priorities: PriorityOptions | None = None
     entries_bytes_max: int | None = None
 

@@ -17,12 +17,12 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
+    Weather,
 )
-from hearsay.system_under_test.conditions import Weather as ImposedWeather
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     AddServer,
@@ -85,7 +85,7 @@ def wire_bytes(message: Message) -> int:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Weather:
+class MessageOdds:
     """The probabilities of what happens to each message on a link.
 
     Attributes:
@@ -105,7 +105,7 @@ class Weather:
         return not (self.loss or self.duplication or self.straggling)
 
 
-FAIR: Final = Weather()
+FAIR: Final = MessageOdds()
 
 
 class Impairment:
@@ -184,7 +184,7 @@ class Route:
         "weather",
     )
 
-    def __init__(self, base: int, spread: int, weather: Weather, deliver: Deliver) -> None:
+    def __init__(self, base: int, spread: int, weather: MessageOdds, deliver: Deliver) -> None:
         self.base = base
         self.spread = spread
         self.deliver = deliver
@@ -238,14 +238,14 @@ class Route:
         before = self.impairment
         self.cut = self.bursting
         self.extra = self.extra_jitter = 0
-        weathers: list[ImposedWeather] = []
+        weathers: list[Weather] = []
         impairment = Impairment()
         plain = True
         for condition in self.conditions:
             match condition:
                 case Cut():
                     self.cut = True
-                case ImposedWeather():
+                case Weather():
                     weathers.append(condition)
                 case Slow(distribution=Distribution.UNIFORM) if not self.extra:
                     self.extra, self.extra_jitter = condition.latency_ns, condition.jitter_ns
@@ -281,7 +281,7 @@ class Route:
 
 def _add(
     impairment: Impairment,
-    condition: Refused | Slow | Throttled | HalfOpen | SlowClose | Crowded | Meddled,
+    condition: Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Meddled,
     before: Impairment | None,
     connected: Iterable[str],
 ) -> None:
@@ -291,7 +291,7 @@ def _add(
     is used.
     """
     match condition:
-        case Refused():
+        case Refusing():
             impairment.refuses = True
         case Slow():
             impairment.slow += (condition,)
@@ -317,14 +317,14 @@ def _add(
             assert_never(condition)
 
 
-def _together(imposed: list[ImposedWeather], own: Weather) -> Weather:
+def _together(imposed: list[Weather], own: MessageOdds) -> MessageOdds:
     """Return the weather that results from all of ``imposed``, which replace the link's own."""
     if not imposed:
         return own
     if len(imposed) == 1:  # Taken as it is, without rounding.
         (one,) = imposed
-        return Weather(loss=one.loss, duplication=one.duplication, straggling=one.straggling)
-    return Weather(
+        return MessageOdds(loss=one.loss, duplication=one.duplication, straggling=one.straggling)
+    return MessageOdds(
         loss=1 - math.prod(1 - weather.loss for weather in imposed),
         duplication=1 - math.prod(1 - weather.duplication for weather in imposed),
         straggling=1 - math.prod(1 - weather.straggling for weather in imposed),

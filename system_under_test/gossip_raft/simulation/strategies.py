@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.route import Weather
+from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
 from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.system_under_test.names import MS
 
@@ -49,10 +49,10 @@ def _timeouts() -> st.SearchStrategy[dict[str, int]]:
     )
 
 
-def weathers() -> st.SearchStrategy[Weather]:
+def weathers() -> st.SearchStrategy[MessageOdds]:
     """Generate fair weather, or weather mild enough for a cluster to make progress."""
     probability = st.sampled_from((0.0, 0.01, 0.05))
-    return st.builds(Weather, loss=probability, duplication=probability, straggling=probability)
+    return st.builds(MessageOdds, loss=probability, duplication=probability, straggling=probability)
 
 
 def world_options() -> st.SearchStrategy[WorldOptions]:

@@ -10,7 +10,7 @@ from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.harness.judging.question import Asked, question_of
+from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.notation import parse_history
 
 BAD = [
@@ -112,20 +112,22 @@ def judged(checker: Checker, text: str, budget: Budget | None = None) -> Verdict
 
 @pytest.mark.parametrize(("workload", "kind", "text"), BAD)
 def test_what_a_peer_forbids_is_invalid(workload: str, kind: str, text: str) -> None:
-    verdict = judged(question_of(Asked(workload=workload)).checkers[0], text)
+    verdict = judged(question_of(CheckOptions(workload=workload)).checkers[0], text)
     assert isinstance(verdict, Invalid), verdict
     assert {anomaly.kind for anomaly in verdict.anomalies} == {kind}
 
 
 @pytest.mark.parametrize(("workload", "text"), GOOD)
 def test_what_a_peer_allows_is_valid(workload: str, text: str) -> None:
-    verdict = judged(question_of(Asked(workload=workload)).checkers[0], text)
+    verdict = judged(question_of(CheckOptions(workload=workload)).checkers[0], text)
     assert isinstance(verdict, Valid), verdict
 
 
 @pytest.mark.parametrize(("workload", "text"), UNDECIDED)
 def test_what_cannot_be_told_is_unknown(workload: str, text: str) -> None:
-    assert isinstance(judged(question_of(Asked(workload=workload)).checkers[0], text), Inconclusive)
+    assert isinstance(
+        judged(question_of(CheckOptions(workload=workload)).checkers[0], text), Inconclusive
+    )
 
 
 def test_what_was_left_out_is_told_with_its_reason() -> None:

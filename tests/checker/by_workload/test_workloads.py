@@ -14,7 +14,7 @@ from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.harness.judging.question import Asked, question_of
+from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
@@ -196,7 +196,7 @@ STRICT: Mapping[str, Checker] = {
 
 
 def judged(workload: str, text: str) -> Verdict:
-    checker = STRICT.get(workload) or question_of(Asked(workload=workload)).checkers[0]
+    checker = STRICT.get(workload) or question_of(CheckOptions(workload=workload)).checkers[0]
     return checker.check(parse_history(text), Budget())
 
 
@@ -461,7 +461,7 @@ ENDED_EARLY = {
 @pytest.mark.parametrize("name", ENDED_EARLY)
 def test_nothing_is_lost_before_clients_have_looked_for_it(name: str) -> None:
     # A run that was interrupted has read nothing at its end, when replicas have caught up.
-    checker = question_of(Asked(workload=name)).checkers[0]
+    checker = question_of(CheckOptions(workload=name)).checkers[0]
     history = parse_history(ENDED_EARLY[name])
     for last_reads_from, expected in ((Nanos(0), True), (Nanos(2), True), (FOREVER, False)):
         verdict = checker.check(replace(history, last_reads_from=last_reads_from), Budget())
@@ -469,7 +469,7 @@ def test_nothing_is_lost_before_clients_have_looked_for_it(name: str) -> None:
 
 
 def test_what_is_added_while_a_set_is_read_for_the_last_time_may_be_missing() -> None:
-    checker = question_of(Asked(workload="set")).checkers[0]
+    checker = question_of(CheckOptions(workload="set")).checkers[0]
     history = parse_history("0: add s 1 [0, 1]\n1: read s -> [1] [2, 9]\n0: add s 2 [3, 4]")
     verdict = checker.check(history, Budget())
     assert isinstance(verdict, Valid)

@@ -145,7 +145,7 @@ def test_few_values_and_strange_owners_are_judged_as_by_the_models(
 @pytest.mark.parametrize("name", ["list-append", "set"])
 def test_values_of_other_types_are_other_elements(name: str) -> None:
     add = {"list-append": "append", "set": "add"}[name]
-    lines = f"0: {add} k 1: done [0, 1]\n1: {add} k true: done [2, 3]\n"
+    lines = f"0: {add} k 1: ok [0, 1]\n1: {add} k true: ok [2, 3]\n"
     right = parse_history(lines + "0: read k -> [1, true] [4, 5]\n")
     wrong = parse_history(lines + "0: read k -> [1, 1] [4, 5]\n")
     early = parse_history(lines + "2: read k -> [true] [0, 3]\n")
@@ -176,6 +176,6 @@ def test_what_no_algorithm_covers_is_left_alone(initial: Scalar, model: str, app
 
 @pytest.mark.parametrize(("first", "expected"), [('"10"', Linearizable), ('"9"', Clash)])
 def test_priorities_that_are_digits_are_ordered_as_text(first: str, expected: type) -> None:
-    puts = '0: enqueue q "9": done [0, 1]\n0: enqueue q "10": done [2, 3]\n'
+    puts = '0: enqueue q "9": ok [0, 1]\n0: enqueue q "10": ok [2, 3]\n'
     history = parse_history(f"{puts}0: dequeue q -> {first} [4, 5]")
     assert isinstance(dispatch(history.columns(), "priority-queue"), expected)

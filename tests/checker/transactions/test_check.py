@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import check
-from hearsay.checker.transactions.checker import RegisterOptions, TransactionChecker
+from hearsay.checker.transactions.checker import KeyAssumptions, TransactionChecker
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
 from hearsay.histories.notation import parse_history
 from tests.checker.verdicts import holds
@@ -159,7 +159,7 @@ REGISTERS = {
     "garbage-read": """
         0: read x -> 7                          [0, 9]""",
 }
-SEQUENTIAL = RegisterOptions(sequential_keys=True)
+SEQUENTIAL = KeyAssumptions(sequential_keys=True)
 FINE = """
 0: txn { append x 1; read y } -> nil             [0, 10]
 1: txn { read x; append y 1; append x 2 } -> [1] [0, 10]
@@ -307,8 +307,8 @@ def test_blind_writes_are_ordered_only_by_what_is_assumed() -> None:
     blind = check(history, workload="wr", models=["serializable"])
     assert isinstance(blind, Valid)
     for assumed in (
-        RegisterOptions(sequential_keys=True),
-        RegisterOptions(linearizable_keys=True),
+        KeyAssumptions(sequential_keys=True),
+        KeyAssumptions(linearizable_keys=True),
     ):
         verdict = check(history, workload="wr", models=["serializable"], assumed=assumed)
         assert isinstance(verdict, Invalid)
@@ -318,8 +318,8 @@ def test_blind_writes_are_ordered_only_by_what_is_assumed() -> None:
 def test_real_time_orders_the_writes_of_different_processes() -> None:
     history = parse_history(BLIND.replace("0: write x 2 ", "3: write x 2 "))
     models = ["serializable"]
-    sequential = RegisterOptions(sequential_keys=True)
-    linearizable = RegisterOptions(linearizable_keys=True)
+    sequential = KeyAssumptions(sequential_keys=True)
+    linearizable = KeyAssumptions(linearizable_keys=True)
     one = check(history, workload="wr", models=models, assumed=sequential)
     other = check(history, workload="wr", models=models, assumed=linearizable)
     assert isinstance(one, Valid)

@@ -10,7 +10,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import judge
-from hearsay.checker.transactions.checker import RegisterOptions
+from hearsay.checker.transactions.checker import KeyAssumptions
 from hearsay.histories.notation import parse_history
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.differential import judged
@@ -79,9 +79,9 @@ def test_what_is_rightly_assumed_of_registers_accuses_nobody_wrongly(
     for seed in SEEDS:
         columns = to_txn_columns(run(database, random.Random(seed), shape).ops, lists=False)
         for assumed, out in (
-            (RegisterOptions(), blind),
-            (RegisterOptions(sequential_keys=True), told),
-            (RegisterOptions(linearizable_keys=True), told),
+            (KeyAssumptions(), blind),
+            (KeyAssumptions(sequential_keys=True), told),
+            (KeyAssumptions(linearizable_keys=True), told),
         ):
             out.update(judge(columns, "wr", (), Budget(), assumed).ruled_out)
     assert told[kept] == 0
@@ -94,7 +94,7 @@ def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:
         1: read x -> 1                             [0, 4]
         1: read x -> 2                             [5, 9]"""
     columns = to_txn_columns(parse_history(text).ops, lists=False)
-    judgement = judge(columns, "wr", (), Budget(), RegisterOptions(linearizable_keys=True))
+    judgement = judge(columns, "wr", (), Budget(), KeyAssumptions(linearizable_keys=True))
     assert {finding.kind for finding in judgement.findings} == {"G1b"}
 
 

@@ -12,8 +12,8 @@ from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.polygraph.decide import DEMANDS, Orders
-from hearsay.checker.transactions.polygraph.refuter import Refuter
-from hearsay.checker.transactions.polygraph.solve import Answer
+from hearsay.checker.transactions.polygraph.refuter import TransactionRefuter
+from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.histories.notation import parse_history
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.random_histories import small_history
@@ -21,7 +21,7 @@ from tests.checker.transactions.random_histories import small_history
 
 def has_no_order(inferred: Inferred, model: str) -> bool:
     orders = Orders(inferred, with_client_orders(inferred), Budget(), lists=False)
-    return orders.answer(model) is Answer.NO_ORDER
+    return orders.answer(model) is Solution.NO_ORDER
 
 
 @pytest.mark.parametrize("model", DEMANDS)
@@ -31,7 +31,7 @@ def test_what_is_refuted_has_no_order(model: str) -> None:
         ops = small_history(random.Random(seed), lists=False, read_back=True).ops
         inferred = infer_from_registers(to_txn_columns(ops, lists=False))
         if not inferred.problem.any():  # Reads that are wrong by themselves are left out.
-            is_refuted = Refuter(inferred, DEMANDS[model]).refutes(range(len(ops)))
+            is_refuted = TransactionRefuter(inferred, DEMANDS[model]).refutes(range(len(ops)))
             counts[is_refuted, has_no_order(inferred, model)] += 1
     assert counts.keys() == {(True, True), (False, False)}
 
@@ -44,7 +44,7 @@ def test_an_anomaly_is_looked_for_among_few_successive_transactions() -> None:
         3: txn { read x; read y } -> 1 | 2    [300, 330]"""
     for text, found in ((fine + torn, 3), (fine, 0)):
         columns = to_txn_columns(parse_history(text).ops, lists=False)
-        refuter = Refuter(infer_from_registers(columns), DEMANDS["read-atomic"])
+        refuter = TransactionRefuter(infer_from_registers(columns), DEMANDS["read-atomic"])
         part = refuter.narrowed()
         assert len(part) == (32 if found else 0)
         assert refuter.refutes(part) == bool(found)

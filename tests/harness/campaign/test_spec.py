@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.campaign.spec import Budget, read_spec, tasks_of
+from hearsay.harness.campaign.spec import CampaignBudget, read_spec, tasks_of
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.errors import BadInput
@@ -75,7 +75,7 @@ def test_whenever_time_is_up_everything_was_looked_at_alike(tmp_path: Path) -> N
 def test_a_campaign_is_named_by_its_file_unless_it_says_otherwise(tmp_path: Path) -> None:
     assert read_spec(written(tmp_path, GOOD))[0].name == "small"
     assert read_spec(written(tmp_path, 'name = "weekly"\n' + GOOD))[0].name == "weekly"
-    assert read_spec(written(tmp_path, GOOD))[0].budget == Budget(seconds=60)
+    assert read_spec(written(tmp_path, GOOD))[0].budget == CampaignBudget(seconds=60)
 
 
 def test_the_commands_of_tasks_make_the_same_runs(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.cli.inspecting.check import FileOptions
-from hearsay.harness.cli.inspecting.history import Wanted, show_history
+from hearsay.harness.cli.inspecting.history import HistoryOptions, show_history
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.run.log import SOURCES, read_run_log
@@ -80,7 +80,7 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
 
 
 def test_a_key_that_is_none_is_refused(store: Path) -> None:
-    wanted = Wanted(keys=("nope",))
+    wanted = HistoryOptions(keys=("nope",))
     with pytest.raises(BadInput, match="--key: no key 'nope'; there are k0, "):
         show_history("latest", wanted, store, as_json=False)
 

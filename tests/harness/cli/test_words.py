@@ -26,7 +26,7 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
     assert list(failure_lines(verdicts, HISTORY, "hearsay explain it")) == [
         "  why",
         "  These operations alone prove it:",
-        "    op 3: process 0: write x 3: done  [events 6, 7]",
+        "    op 3: process 0: write x 3: ok  [events 6, 7]",
         "  Diagnosis: n0 had it.",
         "All 4 violations: hearsay explain it",
     ]
@@ -83,7 +83,7 @@ def test_an_anomaly_is_named_explained_and_proven() -> None:
         "lost (Somebody 1990), found by the checker 'b':",
         "  why",
         "  These operations alone prove it:",
-        "    op 3: process 0: write x 3: done  [events 6, 7]",
+        "    op 3: process 0: write x 3: ok  [events 6, 7]",
     ]
 
 

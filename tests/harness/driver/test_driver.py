@@ -19,12 +19,12 @@ from hearsay.harness.driver.effects import (
     AwaitSettled,
     CloseClient,
     Dispatch,
-    HealAll,
+    HealCluster,
     Inject,
-    Journal,
     OpenClient,
     ProbeConnectivity,
     Undo,
+    WriteEvent,
 )
 from hearsay.harness.seeds import derive
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Read, Write
@@ -136,7 +136,7 @@ def test_an_invocation_is_journaled_just_before_its_dispatch() -> None:
     for (time, before), (_, effect) in pairwise(run.effects):
         if isinstance(effect, Dispatch):
             dispatches += 1
-            assert isinstance(before, Journal)
+            assert isinstance(before, WriteEvent)
             assert isinstance(before.event, Invoked)
             assert (before.event.process, before.event.call) == (effect.process, effect.call)
             assert before.event.time == time
@@ -214,13 +214,13 @@ def test_any_run_is_well_formed_healed_and_over_in_time(
     assert all(a.time <= b.time for a, b in pairwise(run.invoked))
     assert run.opened == run.closed
     assert not run.open
-    assert len(run.times(HealAll)) == 1
+    assert len(run.times(HealCluster)) == 1
     assert len(run.times(Inject)) == sum(isinstance(e, FaultBegan) for e in run.events)
     assert all(window.ended <= run.now for window in history.faults)
     ended = sum(isinstance(event, FaultEnded) for event in run.events)
     assert ended == len(history.faults)
     assert run.now <= (3 + 1 + 5 + 5 + 1 + 5) * SECOND
-    healed = run.times(HealAll)[0]
+    healed = run.times(HealCluster)[0]
     assert all(time <= healed for time in run.times(Inject) + run.times(Undo))
     if run.finished().problem is None:
         assert max(run.times(Inject), default=0) <= 3 * SECOND
@@ -243,7 +243,7 @@ def test_the_end_of_a_run_keeps_its_order() -> None:
     )
     run.connected = lambda now: now > 12 * SECOND
     run.run()
-    healed, probes = run.times(HealAll)[0], run.times(ProbeConnectivity)
+    healed, probes = run.times(HealCluster)[0], run.times(ProbeConnectivity)
     last_of_main = max(event.time for event in run.completed if event.time <= healed)
     assert last_of_main <= healed < probes[0]
     assert probes[-1] > 12 * SECOND > probes[-2]
@@ -288,7 +288,7 @@ def test_calls_that_never_return_do_not_hold_up_the_end() -> None:
     run = virtual_run(READS, silent).run()
     assert all(isinstance(event.outcome, Indeterminate) for event in run.completed)
     assert max(event.time for event in run.invoked if event.time < 10 * SECOND) == 9 * SECOND
-    assert run.times(HealAll) == [10 * SECOND]
+    assert run.times(HealCluster) == [10 * SECOND]
 
 
 def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
@@ -299,7 +299,7 @@ def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
     ).run()
     settling = run.times(AwaitSettled)[0]
     assert settling == max(event.time for event in run.completed)
-    assert 5 * SECOND < settling - run.times(HealAll)[0] < 7 * SECOND
+    assert 5 * SECOND < settling - run.times(HealCluster)[0] < 7 * SECOND
 
 
 def test_the_rate_is_that_of_all_clients_together() -> None:
@@ -323,8 +323,8 @@ def test_phases_are_a_barrier() -> None:
 def test_faults_of_a_schedule_follow_each_other() -> None:
     second = FaultTime(Nanos(2 * SECOND), Nanos(SECOND))
     run = virtual_run(TEN_HZ, faults=[FaultTime(Nanos(0), Nanos(2 * SECOND)), second]).run()
-    steps = [effect for _, effect in run.effects if isinstance(effect, Inject | Undo | HealAll)]
-    assert steps == [Inject(0), Undo(0), Inject(1), Undo(1), HealAll()]
+    steps = [effect for _, effect in run.effects if isinstance(effect, Inject | Undo | HealCluster)]
+    assert steps == [Inject(0), Undo(0), Inject(1), Undo(1), HealCluster()]
     # A fault begins when the one before is undone, and no sooner.
     assert run.times(Inject) == [0, 2 * SECOND + MS]
     began = [event for event in run.events if isinstance(event, FaultBegan)]
@@ -346,10 +346,10 @@ def test_faults_overlap_as_their_schedule_says() -> None:
     times = ((0, 6), (1, 2), (2, 9), (5, 1))
     faults = [FaultTime(Nanos(at * SECOND), Nanos(long * SECOND)) for at, long in times]
     run = virtual_run(TEN_HZ, faults=faults).run()
-    steps = [effect for _, effect in run.effects if isinstance(effect, Inject | Undo | HealAll)]
+    steps = [effect for _, effect in run.effects if isinstance(effect, Inject | Undo | HealCluster)]
     assert steps == [
         *(Inject(0), Inject(1), Inject(2), Undo(1)),
-        *(Inject(3), Undo(0), Undo(3), HealAll()),
+        *(Inject(3), Undo(0), Undo(3), HealCluster()),
     ]
     ended = {event.fault for event in run.events if isinstance(event, FaultEnded)}
     assert ended == {0, 1, 2, 3}
@@ -416,7 +416,7 @@ def test_a_generator_that_raises_leaves_a_healed_cluster(when: str) -> None:
         faults=[FaultTime(Nanos(0), Nanos(60 * SECOND))],
         final_generator=broken.final,
     ).run()
-    assert len(run.times(HealAll)) == 1
+    assert len(run.times(HealCluster)) == 1
     assert "Broken" in str(run.finished().problem)
     assert sum(isinstance(event, FaultEnded) for event in run.events) == 1
 
@@ -458,7 +458,7 @@ def test_an_interrupt_heals_at_once_and_waits_for_what_is_in_flight() -> None:
     run = virtual_run(TEN_HZ, after(800 * MS), faults=faults)
     run.at(2 * SECOND, lambda: run.driver.interrupt("interrupted", run.now))
     run.run()
-    assert run.times(HealAll) == [2 * SECOND]
+    assert run.times(HealCluster) == [2 * SECOND]
     assert run.finished().problem == "interrupted"
     assert all(isinstance(event.outcome, Ok) for event in run.completed)
     assert 2 * SECOND < run.now <= 2800 * MS
@@ -468,7 +468,7 @@ def test_the_register_workload_runs_and_every_node_reads_the_last_keys() -> None
     workload = WORKLOADS["register"]
     generator = Stagger(Nanos(5 * MS), Draws(3), workload.generator(derive(1, "workload")))
     run = virtual_run(generator, after(20 * MS), final_generator=workload.final_generator).run()
-    healed = run.times(HealAll)[0]
+    healed = run.times(HealCluster)[0]
     final = Counter((e.process, e.call) for e in run.invoked if e.time > healed + SECOND // 5)
     assert {type(call) for _, call in final} == {Read}
     assert {process for process, _ in final} == {0, 1, 2}

@@ -8,7 +8,7 @@ from hearsay.harness.exploration.bug_hunt import (
     CORRECT,
     Hunt,
     HuntBudget,
-    Row,
+    HuntSummary,
     anomalies,
     hunt,
     plan_of,
@@ -57,8 +57,8 @@ def test_a_bug_that_is_known_to_be_found_disappoints_when_missed() -> None:
     known = next(name for name, mutant in CATALOGUE.items() if mutant.random)
     unknown = next(name for name, mutant in CATALOGUE.items() if not mutant.random)
     for bug, disappoints in ((known, True), (unknown, False), (CORRECT, False)):
-        assert Row(bug=bug, hunts=(a_hunt(bug, None),)).disappoints is disappoints
-    assert Row(bug=CORRECT, hunts=(a_hunt(CORRECT, 7),)).disappoints
+        assert HuntSummary(bug=bug, hunts=(a_hunt(bug, None),)).disappoints is disappoints
+    assert HuntSummary(bug=CORRECT, hunts=(a_hunt(CORRECT, 7),)).disappoints
 
 
 def test_rows_come_in_the_order_of_the_catalogue_with_medians() -> None:

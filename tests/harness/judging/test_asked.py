@@ -10,7 +10,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import checkers_of, with_promise
-from hearsay.harness.judging.question import Asked, question_of
+from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.harness.run.options import RunOptions
 from hearsay.histories.cluster.event import Opened
 
@@ -53,9 +53,11 @@ def test_a_system_is_judged_by_its_promise(workload: str, promise: str, asked: s
 
 def test_the_journal_of_a_run_says_what_to_ask() -> None:
     opened = Opened(workload="register", condition="sequential")
-    assert question_of(Asked(), opened).checkers[0].name == "sequential"
-    assert question_of(Asked(condition="regular"), opened).checkers[0].name == "regular"
-    assert question_of(Asked(), Opened(workload="register")).checkers[0].name == "linearizable"
+    assert question_of(CheckOptions(), opened).checkers[0].name == "sequential"
+    assert question_of(CheckOptions(condition="regular"), opened).checkers[0].name == "regular"
+    assert (
+        question_of(CheckOptions(), Opened(workload="register")).checkers[0].name == "linearizable"
+    )
 
 
 def test_what_the_user_asks_overrules_the_promise() -> None:

@@ -16,7 +16,7 @@ from hearsay.harness.report.packing import packed
 from hearsay.harness.report.payload import (
     ROWS_MAX,
     UNKNOWN,
-    Texts,
+    TextTable,
     clients_of,
     cluster_payload,
     evidence_of,
@@ -170,7 +170,7 @@ def test_a_killed_node_is_down_since_the_fault_and_one_that_stopped_since_it_sai
         terms={"n0": (), "n1": ()},
     )
     faults = [fault(5, ("n0",)), fault(30, ("n0", "n1")), fault(40, ("n9",))]
-    nodes = cluster_payload(cluster, faults, Texts(), 100)["nodes"]
+    nodes = cluster_payload(cluster, faults, TextTable(), 100)["nodes"]
     assert isinstance(nodes, list)
     assert [node["down"] for node in nodes] == [
         [[30, 50, ""], [60, 100, ""]],

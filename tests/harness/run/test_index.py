@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
-from hearsay.harness.run.index import FILE_NAME, Filter, RunIndex, RunSummary, search_runs
+from hearsay.harness.run.index import FILE_NAME, RunFilter, RunIndex, RunSummary, search_runs
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.record import RunRecord
 from hearsay.harness.run.store import RunDirectory, RunStore
@@ -62,41 +62,43 @@ def store(tmp_path: Path) -> Path:
     return root
 
 
-def seeds(root: Path, which: Filter) -> list[int]:
+def seeds(root: Path, which: RunFilter) -> list[int]:
     return sorted(run.seed for run in search_runs(root, which))
 
 
 @pytest.mark.parametrize(
     ("which", "expected"),
     [
-        (Filter(), [1, 2, 3, 4]),
-        (Filter(verdict="valid"), [1]),
-        (Filter(verdict="invalid"), [2]),
-        (Filter(verdict="not judged"), [4]),
-        (Filter(workload="set"), [3, 4]),
-        (Filter(fault="kill"), [1, 2]),
-        (Filter(fault="none"), [3]),
-        (Filter(fault="kil"), []),
-        (Filter(bug="stale-read"), [2]),
-        (Filter(bug="any"), [2]),
-        (Filter(bug="none"), [1, 3, 4]),
-        (Filter(since="2026-01-02"), [2, 3, 4]),
-        (Filter(until="2026-01-02"), [1, 2, 3]),
-        (Filter(since="2026-01-02T03:04:05Z", until="2026-01-02T03:04:05Z"), [2, 3]),
-        (Filter(campaign="nightly/1"), [3]),
-        (Filter(text="FORGOT"), [2]),
-        (Filter(text="lost update"), [2]),
-        (Filter(text="%"), []),
-        (Filter(workload="set", verdict="inconclusive"), [3]),
+        (RunFilter(), [1, 2, 3, 4]),
+        (RunFilter(verdict="valid"), [1]),
+        (RunFilter(verdict="invalid"), [2]),
+        (RunFilter(verdict="not judged"), [4]),
+        (RunFilter(workload="set"), [3, 4]),
+        (RunFilter(fault="kill"), [1, 2]),
+        (RunFilter(fault="none"), [3]),
+        (RunFilter(fault="kil"), []),
+        (RunFilter(bug="stale-read"), [2]),
+        (RunFilter(bug="any"), [2]),
+        (RunFilter(bug="none"), [1, 3, 4]),
+        (RunFilter(since="2026-01-02"), [2, 3, 4]),
+        (RunFilter(until="2026-01-02"), [1, 2, 3]),
+        (RunFilter(since="2026-01-02T03:04:05Z", until="2026-01-02T03:04:05Z"), [2, 3]),
+        (RunFilter(campaign="nightly/1"), [3]),
+        (RunFilter(text="FORGOT"), [2]),
+        (RunFilter(text="lost update"), [2]),
+        (RunFilter(text="%"), []),
+        (RunFilter(workload="set", verdict="inconclusive"), [3]),
     ],
 )
-def test_a_filter_finds_exactly_what_fits(store: Path, which: Filter, expected: list[int]) -> None:
+def test_a_filter_finds_exactly_what_fits(
+    store: Path, which: RunFilter, expected: list[int]
+) -> None:
     assert seeds(store, which) == expected
 
 
 def test_a_search_finds_the_runs_of_a_system(store: Path) -> None:
     stored(store, RunOptions(seed=9, system="redis"), None)
-    assert seeds(store, Filter(text="Redis")) == [9]
+    assert seeds(store, RunFilter(text="Redis")) == [9]
 
 
 def test_runs_come_newest_first_in_pages(store: Path) -> None:
@@ -104,13 +106,13 @@ def test_runs_come_newest_first_in_pages(store: Path) -> None:
         index.refresh()
         assert [run.seed for run in index.search(limit=2)] == [4, 3]
         assert [run.seed for run in index.search(limit=2, offset=2)] == [2, 1]
-        assert index.count(Filter(workload="set")) == 2
+        assert index.count(RunFilter(workload="set")) == 2
         assert index.values("workload") == ("register", "set")
         assert index.values("bug") == ("stale-read",)
 
 
 def test_a_row_says_what_the_files_say(store: Path) -> None:
-    (run,) = search_runs(store, Filter(bug="stale-read"))
+    (run,) = search_runs(store, RunFilter(bug="stale-read"))
     assert run == RunSummary(
         name="register/20260102T030405Z-2",
         workload="register",
@@ -147,13 +149,13 @@ def test_an_index_that_has_seen_all_follows_every_change(store: Path) -> None:
         assert index.refresh() == 0
         fresh = stored(store, RunOptions(seed=5), None)
         assert index.refresh() == 1
-        assert index.search(Filter(verdict="not judged", workload="register"))[0].seed == 5
+        assert index.search(RunFilter(verdict="not judged", workload="register"))[0].seed == 5
         judge(store, fresh, valid())
         assert index.refresh() == 1
-        assert len(index.search(Filter(verdict="valid"))) == 2
+        assert len(index.search(RunFilter(verdict="valid"))) == 2
         judge(store, fresh, INVALID)
         assert index.refresh() == 1
-        assert len(index.search(Filter(verdict="invalid"))) == 2
+        assert len(index.search(RunFilter(verdict="invalid"))) == 2
         shutil.rmtree(fresh.path)
         assert index.refresh() == 1
         assert index.count() == 4
@@ -168,10 +170,10 @@ def test_a_verdict_written_without_a_word_to_the_store_is_seen(store: Path) -> N
         index.refresh()
         age(store)
         index.refresh()
-        (run,) = index.search(Filter(verdict="not judged"))
+        (run,) = index.search(RunFilter(verdict="not judged"))
         write_verdicts(store / run.name / "verdict.json", {"c": valid()})
         assert index.refresh() == 1
-        assert index.count(Filter(verdict="not judged")) == 0
+        assert index.count(RunFilter(verdict="not judged")) == 0
 
 
 def test_a_rebuilt_index_is_the_same(store: Path) -> None:
@@ -203,18 +205,18 @@ def test_a_read_only_store_is_listed_without_its_index(
     stored(store, RunOptions(seed=5), valid())
     before = (store / FILE_NAME).read_bytes()
     monkeypatch.setattr(os, "access", lambda *_: False)  # Permissions do not stop root.
-    assert seeds(store, Filter()) == [1, 2, 3, 4, 5]
+    assert seeds(store, RunFilter()) == [1, 2, 3, 4, 5]
     assert (store / FILE_NAME).read_bytes() == before
 
 
 def test_a_broken_run_is_one_row_and_breaks_no_other(store: Path) -> None:
-    (run,) = search_runs(store, Filter(verdict="valid"))
+    (run,) = search_runs(store, RunFilter(verdict="valid"))
     (store / run.name / "run.json").write_text("{")
-    (other,) = search_runs(store, Filter(verdict="invalid"))
+    (other,) = search_runs(store, RunFilter(verdict="invalid"))
     (store / other.name / "verdict.json").write_text("[]")
     with closing(RunIndex(store)) as index:
         index.rebuild()
-        found = index.search(Filter(verdict="unreadable"))
+        found = index.search(RunFilter(verdict="unreadable"))
     assert {one.name for one in found} == {run.name, other.name}
     assert all(one.sentence for one in found)
 
@@ -229,7 +231,7 @@ def test_what_is_no_run_is_left_out(store: Path) -> None:
     (store / "register" / "notes").mkdir()
     (store / "campaigns" / "x").mkdir(parents=True)
     (store / "file").write_text("")
-    assert seeds(store, Filter()) == [1, 2, 3, 4]
+    assert seeds(store, RunFilter()) == [1, 2, 3, 4]
 
 
 def test_two_at_once_do_not_disturb_each_other(store: Path) -> None:
@@ -240,7 +242,7 @@ def test_two_at_once_do_not_disturb_each_other(store: Path) -> None:
 
 
 def test_the_campaign_is_stored_with_the_run(store: Path) -> None:
-    (run,) = search_runs(store, Filter(campaign="nightly/1"))
+    (run,) = search_runs(store, RunFilter(campaign="nightly/1"))
     record = RunDirectory(store / run.name).read_record()
     assert replace(record, campaign="").campaign == ""
     assert record.campaign == "nightly/1"

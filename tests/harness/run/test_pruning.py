@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
-from hearsay.harness.run.index import Filter, search_runs
+from hearsay.harness.run.index import RunFilter, search_runs
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.pruning import ABANDONED_S, MIB, prune
 from hearsay.harness.run.store import RunDirectory
@@ -40,14 +40,14 @@ def seeds(root: Path) -> list[int]:
 
 
 def test_valid_runs_go_and_failures_stay(store: Path) -> None:
-    deleted = prune(store, Filter(), keep=2)
+    deleted = prune(store, RunFilter(), keep=2)
     assert [run.seed for run in deleted] == [1, 5]
     assert seeds(store) == [2, 3, 4, 6, 7]
     assert not (store / deleted[0].name).exists()
 
 
 def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
-    unjudged = Filter(verdict="not judged")
+    unjudged = RunFilter(verdict="not judged")
     (run,) = search_runs(store, unjudged)
     assert prune(store, unjudged, keep=0) == []
     files = [path for path in (store / run.name).rglob("*") if path.is_file()]
@@ -57,15 +57,15 @@ def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
     os.utime(files[0])
     assert prune(store, unjudged, keep=0) == [], "one file has just changed"
     os.utime(files[0], (long_ago, long_ago))
-    assert [run.seed for run in prune(store, Filter(), keep=3)] == [1, 4]
+    assert [run.seed for run in prune(store, RunFilter(), keep=3)] == [1, 4]
 
 
 def test_only_as_many_go_as_are_too_large(store: Path) -> None:
-    assert prune(store, Filter(), keep=0, size_max=100 * MIB) == []
-    deleted = prune(store, Filter(), keep=0, size_max=6 * MIB)
+    assert prune(store, RunFilter(), keep=0, size_max=100 * MIB) == []
+    deleted = prune(store, RunFilter(), keep=0, size_max=6 * MIB)
     assert [run.seed for run in deleted] == [1, 5]
 
 
 def test_failures_go_if_their_verdict_is_asked_for(store: Path) -> None:
-    assert [run.seed for run in prune(store, Filter(verdict="invalid"), keep=0)] == [2]
+    assert [run.seed for run in prune(store, RunFilter(verdict="invalid"), keep=0)] == [2]
     assert seeds(store) == [1, 3, 4, 5, 6, 7]

@@ -16,7 +16,7 @@ from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.store import RunDirectory
 from hearsay.harness.web.app import pages
-from hearsay.harness.web.progress import Follower
+from hearsay.harness.web.progress import ProgressReader
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.journal import JournalWriter
@@ -302,7 +302,7 @@ def test_any_event_may_be_the_first_of_a_second(store: Path) -> None:
     with journal_of(run) as journal:
         journal.write(FaultEnded(time=Nanos(SECOND + 1), fault=0, evidence=""))
         journal.write(Note(time=Nanos(2 * SECOND + 1), text="healing"))
-    assert Follower(run).look().seconds == ((2, True), (0, True), (0, False))
+    assert ProgressReader(run).look().seconds == ((2, True), (0, True), (0, False))
 
 
 def test_a_broken_run_is_shown_as_far_as_it_goes(client: Client, store: Path) -> None:

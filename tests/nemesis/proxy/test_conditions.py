@@ -20,7 +20,7 @@ from hearsay.system_under_test.conditions import (
     Distribution,
     Flapping,
     HalfOpen,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -51,13 +51,13 @@ async def is_refused(cluster: Cluster) -> None:
 async def test_refusing_breaks_what_the_source_opened_and_refuses_more(cluster: Cluster) -> None:
     near, far = await cluster.connect("a", "b")
     other_near, other_far = await cluster.connect("b", "a")
-    await cluster.layer.impose([AB], Refused())
+    await cluster.layer.impose([AB], Refusing())
     await near.is_reset()
     await far.is_reset()
     await is_refused(cluster)
     await passes(other_near, other_far)
     await passes(other_far, other_near)
-    said = (await cluster.layer.lift([AB], Refused())).words
+    said = (await cluster.layer.lift([AB], Refusing())).words
     assert said == "refused 1 connection on 1 link, broke 1 connection on 1 link"
     await works(cluster, "a", "b")
 
@@ -82,7 +82,7 @@ async def test_a_crowded_target_keeps_the_oldest_connections_and_refuses_more(
 async def test_refusals_do_not_cross_a_cut(cluster: Cluster) -> None:
     near, _ = await cluster.connect("a", "b")
     await cluster.layer.impose([BA], CUT)
-    await cluster.layer.impose([AB], Refused())
+    await cluster.layer.impose([AB], Refusing())
     newer = await cluster.dial("a", "b")
     newer.send(b"anybody?")
     await cluster.settle()
@@ -216,7 +216,7 @@ async def test_slownesses_add_up(cluster: Cluster) -> None:
 
 HEALABLE: tuple[Condition, ...] = (
     CUT,
-    Refused(),
+    Refusing(),
     Slow(HOUR),
     Throttled(1),
     HalfOpen(),

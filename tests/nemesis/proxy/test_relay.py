@@ -24,18 +24,18 @@ from hypothesis import strategies as st
 
 from hearsay.nemesis.proxy.gate import Gate
 from hearsay.nemesis.proxy.http2 import PREFACE, Header, Hop, RelayError, encode
-from hearsay.nemesis.proxy.relay import Relay
+from hearsay.nemesis.proxy.relay import ConnectionRelay
 from hearsay.system_under_test.conditions import Meddled, Meddling
 from hearsay.system_under_test.control import Link
 
 REQUEST = ((b":method", b"POST"), (b":path", b"/test.Service/Ask"))
 
 
-def relay_of(*conditions: Meddled) -> Relay:
+def relay_of(*conditions: Meddled) -> ConnectionRelay:
     forward, backward = (Gate(Link(*ends), random.Random(1)) for ends in (("a", "b"), ("b", "a")))
     for condition in conditions:
         forward.impose(condition)
-    return Relay(forward, backward)
+    return ConnectionRelay(forward, backward)
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
@@ -69,7 +69,7 @@ def sizes(frames: Iterable[Frame]) -> int:
     return sum(f.flow_controlled_length for f in frames if isinstance(f, DataFrame))
 
 
-def feed(relay: Relay, data: bytes, cut: Callable[[int], int]) -> None:
+def feed(relay: ConnectionRelay, data: bytes, cut: Callable[[int], int]) -> None:
     """Let the relay receive data from the client, in pieces whose sizes ``cut`` chooses."""
     while data:
         piece, data = data[: (size := cut(len(data)))], data[size:]

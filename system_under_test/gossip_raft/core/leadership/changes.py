@@ -22,8 +22,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
 from hearsay.system_under_test.gossip_raft.core.types import (
-    Applied,
     Entry,
+    Executed,
     LogIndex,
     Membership,
     Position,
@@ -42,7 +42,7 @@ class Round:
 
 
 @dataclass(frozen=True, slots=True)
-class Waiter:
+class ChangeWaiter:
     """A client that waits until the membership change at ``position`` is committed."""
 
     source: str
@@ -61,7 +61,7 @@ class Changes:
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
         self._gossip = gossip
-        self._waiter: Waiter | None = None
+        self._waiter: ChangeWaiter | None = None
         self._rounds: dict[NodeId, Round] = {}
         state.when_leadership_ends.append(self._abandon)
 
@@ -79,7 +79,7 @@ class Changes:
         else:
             changed = without(state.membership, request.node)
         position = self._propose(changed)
-        self._waiter = Waiter(message.source, message.request, position)
+        self._waiter = ChangeWaiter(message.source, message.request, position)
 
     def proceed(self) -> None:
         """Turn learners into voters once they have caught up (Ongaro 2014, 4.2.1)."""
@@ -111,7 +111,7 @@ class Changes:
         state, waiter = self._state, self._waiter
         if waiter is not None and waiter.position == Position(entry.term, entry.index):
             self._waiter = None
-            results = Results(waiter.position, (Applied(),))
+            results = Results(waiter.position, (Executed(),))
             state.outbox.answer(waiter.source, waiter.request, results)
         removed = state.id not in state.membership.voters
         if state.leads and removed and entry.index == state.memberships.since:

@@ -16,7 +16,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Unavailable,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
-from hearsay.system_under_test.gossip_raft.core.types import NEVER, Applied, RequestId
+from hearsay.system_under_test.gossip_raft.core.types import NEVER, Executed, RequestId
 from hearsay.system_under_test.names import Nanos, NodeId
 
 
@@ -30,7 +30,7 @@ class Handover:
     asked: bool = False
 
 
-class Transfer:
+class LeadershipTransfer:
     """The part of a node that hands over leadership.
 
     1. While a transfer is under way the leader begins no writes and no membership changes.
@@ -71,7 +71,7 @@ class Transfer:
             return
         if not state.leads:
             if state.leader == handover.target:
-                self._end(Results(state.log.last, (Applied(),)))
+                self._end(Results(state.log.last, (Executed(),)))
             elif state.leader is not None:
                 self._end(Unavailable(f"another node, {state.leader}, leads now"))
         elif not handover.asked:

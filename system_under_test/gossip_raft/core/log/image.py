@@ -7,7 +7,7 @@
              [[term, index, CLIENT, sequence, [JSON TEXT, ...]]]],
      "values": {KEY: SCALAR or [SCALAR, ...]}}
 
-A ``RESULT`` is a list of values for ``Applied``, and a text, the reason, for ``Refused``.
+A ``RESULT`` is a list of values for ``Executed``, and a text, the reason, for ``Refused``.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from dataclasses import dataclass
 from typing import Any, assert_never
 
 from hearsay.system_under_test.gossip_raft.core.types import (
-    Applied,
     ClientId,
     Compacted,
     Entry,
+    Executed,
     LogIndex,
     Position,
     Raw,
@@ -38,7 +38,7 @@ class MalformedImage(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class SessionAnswer:
     """The answer to the newest request of a client, and that request's position in the log."""
 
     sequence: int
@@ -55,7 +55,7 @@ class Image:
     """
 
     values: Mapping[str, Value]
-    answers: Mapping[ClientId, Answer]
+    answers: Mapping[ClientId, SessionAnswer]
     raw: Iterable[Entry]
     compacted: Compacted
 
@@ -92,14 +92,14 @@ def decode_image(data: bytes) -> Image:
         raise MalformedImage(f"not an image: {error}") from error
 
 
-def _answer(answer: Answer) -> list[Any]:
+def _answer(answer: SessionAnswer) -> list[Any]:
     position, results = answer.position, [_result(result) for result in answer.results]
     return [answer.sequence, position.term, position.index, results]
 
 
 def _result(result: Result) -> tuple[Value, ...] | str:
     match result:
-        case Applied(values=values):
+        case Executed(values=values):
             return values
         case Refused(reason=reason):
             return reason
@@ -126,9 +126,9 @@ def _decode_scalar(scalar: Any) -> int | str | None:
     raise ValueError(f"{scalar!r} is not a value")
 
 
-def _decode_answer(answer: Any) -> Answer:
+def _decode_answer(answer: Any) -> SessionAnswer:
     sequence, term, index, results = answer
-    return Answer(
+    return SessionAnswer(
         sequence, Position(Term(term), LogIndex(index)), tuple(map(_decode_result, results))
     )
 
@@ -136,7 +136,7 @@ def _decode_answer(answer: Any) -> Answer:
 def _decode_result(result: Any) -> Result:
     if isinstance(result, str):
         return Refused(result)
-    return Applied(tuple(map(_decode_value, result)))
+    return Executed(tuple(map(_decode_value, result)))
 
 
 def _decode_raw(raw: Any) -> Entry:

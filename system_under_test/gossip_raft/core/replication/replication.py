@@ -23,8 +23,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     UpdatePosition,
 )
 from hearsay.system_under_test.gossip_raft.core.replication.snapshot_transfer import (
+    SnapshotReceiver,
     SnapshotSource,
-    Transfer,
 )
 from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
     Chains,
@@ -87,7 +87,7 @@ class Puller:
         self._report_due = state.now
         self._term = state.term
         self._install = install
-        self._transfer = Transfer()
+        self._transfer = SnapshotReceiver()
         self._limits_chains = state.config.limits_chains
         self._timeout = state.rules.pull_timeout(state.config.request_timeout_ns)
         self._placed: tuple[object, ...] = ()

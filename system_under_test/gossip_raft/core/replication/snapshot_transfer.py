@@ -11,7 +11,7 @@ from hearsay.system_under_test.gossip_raft.core.types import ORIGIN, Position, S
 from hearsay.system_under_test.names import Nanos, NodeId
 
 
-class Transfer:
+class SnapshotReceiver:
     """The receiving end.
 
     1. A chunk is accepted only if it begins where the previous one ended. Received chunks are kept,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.system_under_test.gossip_raft.core.log.image import Answer
+from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     Forwarded,
@@ -92,7 +92,7 @@ class Writes:
         else:
             self._tell(waiter, known)
 
-    def applied(self, entry: Entry, answer: Answer) -> None:
+    def applied(self, entry: Entry, answer: SessionAnswer) -> None:
         """Answer the clients that wait for ``entry``, which is committed and applied."""
         position = Position(entry.term, entry.index)
         if entry.session is not None:

@@ -19,7 +19,7 @@ BODY_S: Final = 10.0
 SILENCE: Final = Nanos(10_000_000_000)
 
 
-class Admission:
+class RequestLimiter:
     """ASGI middleware that limits the requests and bytes that ``app`` handles at a time.
 
     1. At most ``requests_max`` requests are under way. When one more comes, the request whose body

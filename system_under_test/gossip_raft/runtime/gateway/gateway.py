@@ -44,13 +44,13 @@ from starlette.routing import Route
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     ATTEMPT_TIMEOUT,
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     ClientSession,
     Ending,
     Execute,
-    Refused,
     SessionTimeouts,
-    TimedOut,
 )
 from hearsay.system_under_test.gossip_raft.core.config import (
     OPERATIONS_MAX,
@@ -101,7 +101,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
 from hearsay.system_under_test.gossip_raft.runtime.gateway.admission import (
     BYTES_MAX,
     REQUESTS_MAX,
-    Admission,
+    RequestLimiter,
     hang_up_on_silent,
 )
 from hearsay.system_under_test.gossip_raft.runtime.gateway.idempotency import IdempotentRequests
@@ -117,7 +117,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
     security_of,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
-from hearsay.system_under_test.processes.errors import ExitCode, LiveError
+from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.own import (
     PARENT_HELP,
     die_with_parent,
@@ -277,7 +277,7 @@ class GatewayService:
     async def _call(self, runner: SessionRunner, request: Execute | ReadKeys) -> Ending:
         more = operations_of(request.commands) if isinstance(request, Execute) else 0
         if more and self._operations + more > OPERATIONS_UNDER_WAY_MAX:
-            return Refused(f"overloaded: {self._operations:,} operations are in progress")
+            return CallRefused(f"overloaded: {self._operations:,} operations are in progress")
         client = runner.session.client
         self._busy[client] = runner
         self._operations += more
@@ -338,7 +338,7 @@ class GatewayHttp:
         requests_max: int = REQUESTS_MAX,
         bytes_max: int = BYTES_MAX,
     ) -> None:
-        """Build the application ``app``; the limits are those of ``Admission``."""
+        """Build the application ``app``; the limits are those of ``RequestLimiter``."""
         self._service = service
         routes = Starlette(
             routes=[
@@ -349,7 +349,7 @@ class GatewayHttp:
             ],
             exception_handlers={Overloaded: _on_overload, BodyTooSlow: _on_slow_body},
         )
-        admission = Admission(routes, _overloaded, requests_max, bytes_max)
+        admission = RequestLimiter(routes, _overloaded, requests_max, bytes_max)
         self.app: Final = OwnPagesOnly(admission, _problem, service.host)
 
     async def _put_all(self, request: HttpRequest) -> Response:
@@ -375,14 +375,14 @@ class GatewayHttp:
         except KeyReused as error:
             return _problem(422, str(error))
         match ending:
-            case Answered(reply=Results(position=position)):
+            case CallAnswered(reply=Results(position=position)):
                 answer = {
                     "entries": len(commands),
                     "term": position.term,
                     "index": position.index,
                 }
                 return _json(200, answer)
-            case Refused(reason=reason) if key is not None:
+            case CallRefused(reason=reason) if key is not None:
                 said = f"this attempt was not executed, but an earlier one may have been: {reason}"
                 return _problem(503, said, retry_after_s=1)
             case _:
@@ -396,7 +396,7 @@ class GatewayHttp:
             return _problem(400, f"'consistency' must be one of {', '.join(known)}")
         ending = await self._service.execute(ReadKeys((key,), known[asked]))
         match ending:
-            case Answered(reply=Values(index=index, consistency=consistency, values=(value,))):
+            case CallAnswered(reply=Values(index=index, consistency=consistency, values=(value,))):
                 answer = {"key": key, "value": value, "index": index}
                 return _json(200, {**answer, "consistency": consistency.value})
             case _:
@@ -473,11 +473,11 @@ async def _on_slow_body(_request: HttpRequest, error: Exception) -> Response:
 
 def _ended_badly(ending: Ending) -> Response:
     match ending:
-        case Refused(reason=reason):
+        case CallRefused(reason=reason):
             return _problem(503, f"not executed: {reason}", retry_after_s=1)
-        case TimedOut(reason=reason):
+        case CallTimedOut(reason=reason):
             return _problem(504, f"outcome unknown, it may still be executed: {reason}")
-        case Answered(reply=reply):
+        case CallAnswered(reply=reply):
             return _problem(502, f"the node's answer does not fit the request: {reply}")
         case _:
             assert_never(ending)
@@ -511,7 +511,7 @@ class _HttpServer(uvicorn.Server):
         say_ready(gateway=f"{self.config.host}:{port}", port=port, pid=os.getpid())
 
 
-async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> ExitCode:
+async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> ChildExitCode:
     """Run the gateway of ``configuration`` until SIGTERM.
 
     Raises:
@@ -544,7 +544,7 @@ async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> Exit
     finally:
         await service.close()
         listener.close()
-    return ExitCode.STOPPED
+    return ChildExitCode.STOPPED
 
 
 def _https(security: Security | None) -> dict[str, Any]:
@@ -572,7 +572,7 @@ def _listen(address: str) -> socket.socket:
     return listener
 
 
-def main() -> ExitCode:
+def main() -> ChildExitCode:
     parser = argparse.ArgumentParser(
         prog="python -m hearsay.system_under_test.gossip_raft.runtime.gateway.gateway",
         description="Run the HTTP gateway of a gossip-Raft cluster until SIGTERM.",
@@ -591,9 +591,9 @@ def main() -> ExitCode:
         log_problems_to_stderr()
         return asyncio.run(serve(load_configuration(arguments.configuration), timeouts))
     except ConfigurationError as error:
-        return fail(error, ExitCode.CONFIGURATION)
+        return fail(error, ChildExitCode.CONFIGURATION)
     except LiveError as error:
-        return fail(error, ExitCode.ENVIRONMENT)
+        return fail(error, ChildExitCode.ENVIRONMENT)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from hashlib import sha256
 from typing import Final
 
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Ending, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Ending, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Results
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, LogCommand, Position
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, KeyReused
@@ -71,7 +71,7 @@ class IdempotentRequests:
             task.add_done_callback(lambda _: self._under_way.pop(key))
         # A client that hangs up must not cancel the request for the others.
         ending = await asyncio.shield(task)
-        if seen is None and isinstance(ending, Answered) and isinstance(ending.reply, Results):
+        if seen is None and isinstance(ending, CallAnswered) and isinstance(ending.reply, Results):
             executed = await self._commands_at(ending.reply.position)
             if executed not in (None, request.commands):
                 self._commands.pop(key, None)

@@ -11,15 +11,15 @@ import grpc.aio
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     ClientPolicy,
     ClientSession,
     Ending,
-    Refused,
     Request,
     SessionEffect,
     SessionTimeouts,
-    TimedOut,
     Transmit,
     WakeAt,
 )
@@ -220,7 +220,7 @@ class SessionRunner:
                     sent.add_done_callback(self._sent.discard)
                 case WakeAt(time=time):
                     self._clock.wake_at(time, self._wake)
-                case Answered() | Refused() | TimedOut():
+                case CallAnswered() | CallRefused() | CallTimedOut():
                     if self._ending is not None and not self._ending.done():
                         self._ending.set_result(effect)
                 case _:

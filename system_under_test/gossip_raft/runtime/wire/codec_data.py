@@ -17,7 +17,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Sn
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
     Append,
-    Applied,
     Cas,
     ClientId,
     Command,
@@ -25,6 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Dequeue,
     Enqueue,
     Entry,
+    Executed,
     Get,
     Incarnation,
     Increment,
@@ -164,7 +164,7 @@ def fill_command(into: wire.Command, command: Command) -> None:
 
 def fill_result(into: wire.Result, result: Result) -> None:
     match result:
-        case Applied(values=values):
+        case Executed(values=values):
             into.applied.SetInParent()
             for value in values:
                 fill_value(into.applied.values.add(), value)
@@ -320,7 +320,7 @@ def decode_command(command: wire.Command) -> Command:
 def decode_result(result: wire.Result) -> Result:
     match result.WhichOneof("kind"):
         case "applied":
-            return Applied(tuple(map(decode_value, result.applied.values)))
+            return Executed(tuple(map(decode_value, result.applied.values)))
         case "refused":
             return Refused(result.refused.reason)
         case None:

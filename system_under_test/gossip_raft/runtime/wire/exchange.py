@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 Item = TypeVar("Item")
 
 
-class Outbox(Generic[Item]):
+class Batcher(Generic[Item]):
     """Collects items and sends them in batches.
 
     All items of one turn of the event loop are sent together, and so are those that are put in
@@ -97,7 +97,7 @@ class Asker:
         self._number = 0
         self._waiting: dict[int, _Asked] = {}
         # Queue only numbers, so a finished call's request is freed even if the stream is stuck.
-        self._outbox: Outbox[int] = Outbox(self._send)
+        self._outbox: Batcher[int] = Batcher(self._send)
         self._reading = self._loop.create_task(self._read())
 
     @property
@@ -176,7 +176,7 @@ Begin: TypeAlias = Callable[[str, bytes, str, Respond], Call]
 """Starts to serve a call, given its method's name, its request, its speaker and its ``Respond``."""
 
 
-class Context(Protocol):
+class StreamContext(Protocol):
     """The part of gRPC's servicer context that serving a stream needs."""
 
     async def read(self) -> Any: ...
@@ -187,7 +187,9 @@ class Context(Protocol):
 class Answerer:
     """The answering end of a stream, as long as the stream lasts."""
 
-    def __init__(self, context: Context, speaker: str, begin: Begin, reply_bytes_max: int) -> None:
+    def __init__(
+        self, context: StreamContext, speaker: str, begin: Begin, reply_bytes_max: int
+    ) -> None:
         self._context = context
         self._speaker = speaker
         self._begin = begin
@@ -196,7 +198,7 @@ class Answerer:
         self._waiting: dict[int, tuple[Call, asyncio.TimerHandle]] = {}
         self._all_answered = asyncio.Event()
         self._stopped: asyncio.Future[None] = self._loop.create_future()
-        self._outbox: Outbox[wire.Answer] = Outbox(self._send)
+        self._outbox: Batcher[wire.Answer] = Batcher(self._send)
         self._is_over = False
 
     async def serve(self) -> None:

@@ -255,7 +255,7 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
     assert details == (
         "first impossible answer: process 1: read x -> 7  [events 5, 6]; "
         "the 2 answers before it can be explained",
-        "one order that explains them is: 0: write x 1: done | 2: write x 3: assumed | "
+        "one order that explains them is: 0: write x 1: ok | 2: write x 3: assumed | "
         "3: read x -> 3",
         "possible state 3: the register held 3, the read answered 7",
     )
@@ -304,10 +304,10 @@ def test_two_holders_are_found_among_many_who_took_turns() -> None:
     for turn in range(200):
         process, now = turn % 5, 10 * turn
         lines += [
-            f"{process}: acquire lock {process}: done [{now}, {now + 3}]",
-            f"{process}: release lock {process}: done [{now + 5}, {now + 7}]",
+            f"{process}: acquire lock {process}: ok [{now}, {now + 3}]",
+            f"{process}: release lock {process}: ok [{now + 5}, {now + 7}]",
         ]
-    lines.append("7: acquire lock 7: done [1994, 1999]")
+    lines.append("7: acquire lock 7: ok [1994, 1999]")
     lines[-2:] = [lines[-1], lines[-2].replace("[1995, 1997]", "[2001, 2003]")]
     for model in (Mutex(), OwnedMutex()):
         verdict = check(parse_history("\n".join(lines)), model)
@@ -367,7 +367,7 @@ def test_a_value_that_came_back_is_ruled_out_source_by_source() -> None:
         3: write x 2: unknown (timed out) [42, ?]
         2: write x 4: unknown (timed out) [43, ?]
         4: read x -> 2                    [52, 53]
-        1: write x 2: done                [54, 55]
+        1: write x 2: ok                  [54, 55]
         7: read x -> 4                    [59, 60]
         4: read x -> 2                    [61, 62]
         """
@@ -383,9 +383,9 @@ def test_a_value_that_came_back_is_ruled_out_source_by_source() -> None:
 def test_a_change_that_cannot_have_found_its_value_brings_nothing_back() -> None:
     anomaly = the_anomaly(
         """
-        1: write x 1: done                   [16, 18]
+        1: write x 1: ok                     [16, 18]
         2: cas x 1 -> 2: swapped             [23, 25]
-        1: write x 1: done                   [26, 27]
+        1: write x 1: ok                     [26, 27]
         5: cas x 2 -> 3: unknown (timed out) [63, ?]
         8: read x -> 3                       [65, 66]
         """
@@ -400,11 +400,11 @@ def test_a_change_that_cannot_have_found_its_value_brings_nothing_back() -> None
 def test_what_was_called_later_is_no_evidence() -> None:
     anomaly = the_anomaly(
         """
-        1: write x 1: done                   [10, 12]
-        2: write x 2: done                   [14, 16]
+        1: write x 1: ok                     [10, 12]
+        2: write x 2: ok                     [14, 16]
         3: cas x 1 -> 3: unknown (timed out) [18, ?]
         4: read x -> 3                       [20, 22]
-        1: write x 1: done                   [30, 32]
+        1: write x 1: ok                     [30, 32]
         4: read x -> 3                       [40, 42]
         """
     )
@@ -414,8 +414,8 @@ def test_what_was_called_later_is_no_evidence() -> None:
 def test_a_text_without_what_was_added_before_is_stale() -> None:
     history = parse_history(
         """
-        0: append x "a": done [1, 2]
-        0: append x "b": done [3, 4]
+        0: append x "a": ok [1, 2]
+        0: append x "b": ok [3, 4]
         0: read x -> "a"      [5, 6]
         """
     )
@@ -441,7 +441,7 @@ def test_the_evidence_about_a_text_leaves_out_unrelated_changes(
     calls: str, read: str, name: str, shown: int
 ) -> None:
     steps = [each.split() for each in ("append y, append z, " * 20 + calls).split(", ")]
-    lines = [f'0: {f} x "{text}": done [{2 * n}, {2 * n + 1}]' for n, (f, text) in enumerate(steps)]
+    lines = [f'0: {f} x "{text}": ok [{2 * n}, {2 * n + 1}]' for n, (f, text) in enumerate(steps)]
     history = parse_history("\n".join([*lines, f'1: read x -> "{read}" [200, 201]']))
     verdict = check(history, Text())
     assert isinstance(verdict, Invalid)
@@ -452,7 +452,7 @@ def test_the_evidence_about_a_text_leaves_out_unrelated_changes(
 
 @pytest.mark.parametrize("count", [1, 1_000])
 def test_a_set_that_was_read_without_an_element(count: int) -> None:
-    adds = [f"0: add x {n}: done [{2 * n}, {2 * n + 1}]" for n in range(count + 1)]
+    adds = [f"0: add x {n}: ok [{2 * n}, {2 * n + 1}]" for n in range(count + 1)]
     answer = list(range(1, count + 1))
     read = f"1: read x -> {answer} [{2 * count + 2}, {2 * count + 3}]"
     verdict = check(parse_history("\n".join([*adds, read])), SetModel())
@@ -466,7 +466,7 @@ def test_a_set_that_was_read_without_an_element(count: int) -> None:
 
 
 def test_a_list_that_was_read_with_an_element_twice() -> None:
-    appends = "0: append x 1: done [0, 1]\n0: append x 2: done [2, 3]"
+    appends = "0: append x 1: ok [0, 1]\n0: append x 2: ok [2, 3]"
     history = parse_history(f"{appends}\n1: read x -> [1, 2, 1] [4, 5]")
     verdict = check(history, AppendList())
     assert isinstance(verdict, Invalid)
@@ -479,7 +479,7 @@ def test_a_list_that_was_read_with_an_element_twice() -> None:
 
 
 def test_an_item_that_a_dequeue_did_not_find() -> None:
-    history = parse_history("0: enqueue x 1: done [0, 1]\n1: dequeue x: nothing [2, 3]")
+    history = parse_history("0: enqueue x 1: ok [0, 1]\n1: dequeue x: nothing [2, 3]")
     verdict = check(history, Queue())
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.harness.cli.inspecting.around import AROUND_FAILURE, Part, part_around
-from hearsay.harness.cli.inspecting.history import Wanted, show_history
+from hearsay.harness.cli.inspecting.history import HistoryOptions, show_history
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.store import RunDirectory
 from hearsay.histories.cluster.event import Completed, Invoked
@@ -62,21 +62,25 @@ def test_without_a_failure_everything_is_shown(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("wanted", "operations"),
-    [(Wanted(), 3), (Wanted(begin_s=0), 5), (Wanted(around="4", within_ms=1), 1)],
+    [
+        (HistoryOptions(), 3),
+        (HistoryOptions(begin_s=0), 5),
+        (HistoryOptions(around="4", within_ms=1), 1),
+    ],
 )
 def test_the_history_of_a_failed_run_begins_with_the_failure(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], wanted: Wanted, operations: int
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], wanted: HistoryOptions, operations: int
 ) -> None:
     run = run_with(tmp_path, Invalid((STALE,)))
     show_history(str(run.path), wanted, tmp_path, as_json=False)
     said = capsys.readouterr().out
     assert f"\n{operations} operation" in said
-    assert (AROUND_FAILURE in said) == (wanted == Wanted())
+    assert (AROUND_FAILURE in said) == (wanted == HistoryOptions())
 
 
 def test_options_that_select_nothing_print_no_table(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run = run_with(tmp_path, valid())
-    show_history(str(run.path), Wanted(processes=(999,)), tmp_path, as_json=False)
+    show_history(str(run.path), HistoryOptions(processes=(999,)), tmp_path, as_json=False)
     assert capsys.readouterr().out == "No operation matches.\n"

@@ -17,7 +17,7 @@ from hearsay.harness.cli.inspecting.check import FileOptions, check_target
 from hearsay.harness.cli.inspecting.show import explain_target
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.judging.judge import judge
-from hearsay.harness.judging.question import Asked
+from hearsay.harness.judging.question import CheckOptions
 from hearsay.histories.call import Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
@@ -288,7 +288,7 @@ def test_keys_that_are_searched_at_the_same_time_share_the_memory(
         return judge(checker, history, budget)
 
     monkeypatch.setattr(check, "judge", judged)
-    options = FileOptions(asked=Asked(jobs=4))
+    options = FileOptions(asked=CheckOptions(jobs=4))
     assert command(str(valid), options, 60, valid.parent, as_json=True) is ExitCode.VALID
     assert {budget.bytes_max for budget in budgets} == {Budget().bytes_max // 4}
 

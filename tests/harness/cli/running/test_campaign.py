@@ -11,7 +11,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from hearsay.harness.run.index import Filter, search_runs
+from hearsay.harness.run.index import RunFilter, search_runs
 from tests.harness.cli.hearsay import ROOT, command, hearsay, hearsay_here
 
 SIMULATED = """\
@@ -95,7 +95,7 @@ def check_complete(tmp_path: Path) -> None:
     tasks = [line["task"] for line in lines if line["type"] == "Ran"]
     assert sorted(tasks) == list(range(6))
     spoken_of = {line["run"] for line in lines if line.get("run")}
-    kept = search_runs(tmp_path / "runs", Filter(text="small/"))
+    kept = search_runs(tmp_path / "runs", RunFilter(text="small/"))
     assert {run.name for run in kept} == spoken_of
 
 
@@ -137,7 +137,7 @@ def test_campaigns_at_the_same_time_do_not_disturb_each_other(tmp_path: Path) ->
         assert summary["counts"]["valid"] + summary["counts"]["invalid"] == 2
         own = {
             run.name
-            for run in search_runs(tmp_path / "runs", Filter(campaign=f"small/{folder.name}"))
+            for run in search_runs(tmp_path / "runs", RunFilter(campaign=f"small/{folder.name}"))
         }
         assert len(own) >= 2
         assert not own & kept

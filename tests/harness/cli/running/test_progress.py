@@ -7,7 +7,7 @@ import io
 import pytest
 from rich.console import Console
 
-from hearsay.harness.cli.running.progress import Progress
+from hearsay.harness.cli.running.progress import StatusLine
 from hearsay.harness.driver.driver import Phase
 from hearsay.harness.run.options import RunOptions
 from hearsay.histories.op import FOREVER, Nanos
@@ -20,7 +20,7 @@ def test_waiting_is_announced_with_its_limit(*, is_terminal: bool) -> None:
     shown = io.StringIO()
     console = Console(file=shown, force_terminal=is_terminal, width=200)
     time = Nanos(40 * SECOND)
-    progress = Progress(console, RunOptions(seed=1), lambda: time)
+    progress = StatusLine(console, RunOptions(seed=1), lambda: time)
     with progress:
         progress.entered(Phase.DRAINING, FOREVER)
         progress.entered(Phase.SETTLING, Nanos(65 * SECOND))

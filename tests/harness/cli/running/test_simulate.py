@@ -12,7 +12,7 @@ from typing import Final
 
 from rich.console import Console
 
-from hearsay.harness.cli.running.simulate import JudgedSeed, Tally, remark_on_one_seed, show
+from hearsay.harness.cli.running.simulate import JudgedSeed, SeedTotals, remark_on_one_seed, show
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.exploration.explorers import Trial
 from hearsay.harness.exploration.swarm import draw_plan
@@ -95,6 +95,6 @@ def test_who_types_a_number_is_told_that_it_is_one_seed() -> None:
 def test_without_a_terminal_it_tells_how_far_it_is() -> None:
     said = StringIO()
     results = ((Trial(seed, PLAN), replace(VALID, seed=seed)) for seed in range(1_000))
-    assert not show(Console(file=said), results, 1_000, Tally())
+    assert not show(Console(file=said), results, 1_000, SeedTotals())
     tenths = [f"{number:,} of 1,000 seeds: {number:,} valid" for number in range(100, 1_001, 100)]
     assert said.getvalue().splitlines() == tenths

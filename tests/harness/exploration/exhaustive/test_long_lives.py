@@ -12,7 +12,7 @@ import pytest
 
 from hearsay.harness.exploration.exhaustive.census import CensusNode, with_rests
 from hearsay.harness.exploration.exhaustive.invariants import agreed
-from hearsay.harness.exploration.exhaustive.participant import Kind, Participant
+from hearsay.harness.exploration.exhaustive.participant import NodeTemplate, Participant
 from hearsay.harness.exploration.exhaustive.rest import Log, Rest, number_of
 from hearsay.harness.exploration.exhaustive.search import Scope, Search
 from hearsay.system_under_test.gossip_raft.core.messages import Message, RequestVote
@@ -36,7 +36,7 @@ class Life:
     """
 
     def __init__(self, rng: random.Random) -> None:
-        kind = Kind.of(NODES, None)
+        kind = NodeTemplate.of(NODES, None)
         self.nodes = [Participant(kind, node, Rest()) for node in range(NODES)]
         self.committed: Log = ()
         self._rng = rng

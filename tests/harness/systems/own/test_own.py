@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.driver.effects import Journal
+from hearsay.harness.driver.effects import WriteEvent
 from hearsay.harness.driver.planning import driver_of, plan_faults
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.resolve import workload_of
@@ -166,9 +166,9 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
     driver = driver_of(config, workload_of(config), plan_faults(config))
     driver.start(Nanos(0))
     second = Nanos(1_000_000_000)
-    began = [effect.event for effect in driver.poll(Nanos(0)) if isinstance(effect, Journal)]
+    began = [effect.event for effect in driver.poll(Nanos(0)) if isinstance(effect, WriteEvent)]
     assert sum(isinstance(event, Invoked) for event in began) == 1
-    told = [effect.event for effect in driver.poll(second) if isinstance(effect, Journal)]
+    told = [effect.event for effect in driver.poll(second) if isinstance(effect, WriteEvent)]
     (ended,) = [event for event in told if isinstance(event, Completed)]
     assert ended.outcome == Indeterminate("no answer in 1 s")
 

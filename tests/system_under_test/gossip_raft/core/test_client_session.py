@@ -12,17 +12,17 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     ClientPolicy,
     ClientSession,
     Ending,
     Execute,
-    Refused,
     Request,
     Retries,
     SessionEffect,
     SessionTimeouts,
-    TimedOut,
     Transmit,
     WakeAt,
 )
@@ -43,8 +43,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
-    Applied,
     ClientId,
+    Executed,
     LogIndex,
     Put,
     Term,
@@ -57,7 +57,7 @@ TIMEOUTS = SessionTimeouts(
 )
 WRITE = Execute((Put("x", 1),))
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
-RESULTS = Results(ORIGIN, (Applied(),))
+RESULTS = Results(ORIGIN, (Executed(),))
 VALUES = Values(LogIndex(1), Consistency.LINEARIZABLE, (1,))
 
 
@@ -123,7 +123,7 @@ class Scripted:
                 case WakeAt(time=time):
                     assert self.now < time
                     self.wake_at = time
-                case Answered() | Refused() | TimedOut():
+                case CallAnswered() | CallRefused() | CallTimedOut():
                     assert self.ending is None
                     self.ending = effect
 
@@ -137,33 +137,33 @@ LOST = Lost("stepped down")
 
 ENDINGS: list[tuple[Request, tuple[Told, ...], type[Ending]]] = [
     # Every transmission was refused, so the write is refused.
-    (WRITE, (NOT_LEADER,), Refused),
-    (WRITE, (UNAVAILABLE,), Refused),
-    (WRITE, (Undelivered.NEVER_LEFT,), Refused),
-    (WRITE, (NotLeader(NodeId("n2")), UNAVAILABLE), Refused),
-    (READ, (NOT_LEADER,), Refused),
+    (WRITE, (NOT_LEADER,), CallRefused),
+    (WRITE, (UNAVAILABLE,), CallRefused),
+    (WRITE, (Undelivered.NEVER_LEFT,), CallRefused),
+    (WRITE, (NotLeader(NodeId("n2")), UNAVAILABLE), CallRefused),
+    (READ, (NOT_LEADER,), CallRefused),
     # One transmission has an unknown fate, so the write times out, whatever the others got.
-    (WRITE, (Undelivered.SILENT, NOT_LEADER), TimedOut),
-    (WRITE, (Undelivered.BROKE, NOT_LEADER), TimedOut),
-    (WRITE, (LOST,), TimedOut),
-    (WRITE, (UNAVAILABLE, Undelivered.NEVER_LEFT), Refused),
-    (WRITE, (NotLeader(NodeId("n2")), LOST), TimedOut),
-    (WRITE, (NotLeader(NodeId("n1")), Undelivered.BROKE, Undelivered.NEVER_LEFT), TimedOut),
-    (READ, (Undelivered.SILENT,), TimedOut),
+    (WRITE, (Undelivered.SILENT, NOT_LEADER), CallTimedOut),
+    (WRITE, (Undelivered.BROKE, NOT_LEADER), CallTimedOut),
+    (WRITE, (LOST,), CallTimedOut),
+    (WRITE, (UNAVAILABLE, Undelivered.NEVER_LEFT), CallRefused),
+    (WRITE, (NotLeader(NodeId("n2")), LOST), CallTimedOut),
+    (WRITE, (NotLeader(NodeId("n1")), Undelivered.BROKE, Undelivered.NEVER_LEFT), CallTimedOut),
+    (READ, (Undelivered.SILENT,), CallTimedOut),
     # A reply that does not fit the question is ignored.
-    (WRITE, (VALUES,), TimedOut),
-    (WRITE, (Results(ORIGIN, ()),), TimedOut),
-    (WRITE, (Forwarded(NodeId("n1")),), TimedOut),
-    (READ, (RESULTS,), TimedOut),
-    (READ, (Values(LogIndex(1), Consistency.LOCAL, (1,)),), TimedOut),
-    (READ, (Values(LogIndex(1), Consistency.LINEARIZABLE, ()),), TimedOut),
+    (WRITE, (VALUES,), CallTimedOut),
+    (WRITE, (Results(ORIGIN, ()),), CallTimedOut),
+    (WRITE, (Forwarded(NodeId("n1")),), CallTimedOut),
+    (READ, (RESULTS,), CallTimedOut),
+    (READ, (Values(LogIndex(1), Consistency.LOCAL, (1,)),), CallTimedOut),
+    (READ, (Values(LogIndex(1), Consistency.LINEARIZABLE, ()),), CallTimedOut),
     # An answer ends the operation, whatever came before.
-    (WRITE, (RESULTS,), Answered),
-    (READ, (VALUES,), Answered),
-    (WRITE, (Undelivered.SILENT, RESULTS), Answered),
-    (WRITE, (Undelivered.BROKE, RESULTS), Answered),
-    (WRITE, (Undelivered.NEVER_LEFT, RESULTS), Answered),
-    (WRITE, (NotLeader(NodeId("n1")), RESULTS), Answered),
+    (WRITE, (RESULTS,), CallAnswered),
+    (READ, (VALUES,), CallAnswered),
+    (WRITE, (Undelivered.SILENT, RESULTS), CallAnswered),
+    (WRITE, (Undelivered.BROKE, RESULTS), CallAnswered),
+    (WRITE, (Undelivered.NEVER_LEFT, RESULTS), CallAnswered),
+    (WRITE, (NotLeader(NodeId("n1")), RESULTS), CallAnswered),
 ]
 
 
@@ -175,7 +175,7 @@ def test_each_row_of_fates_has_its_ending(
     client.begin(request_)
     for fate in fates:
         client.tell(fate)
-    if ending is Refused:  # A refusal must wait until nothing is in flight.
+    if ending is CallRefused:  # A refusal must wait until nothing is in flight.
         while client.session.busy:
             if client.pausing:
                 client.wake()
@@ -184,7 +184,7 @@ def test_each_row_of_fates_has_its_ending(
     elif client.ending is None:
         client.expire()
     assert isinstance(client.ending, ending)
-    assert client.session.dead == (ending is TimedOut)
+    assert client.session.dead == (ending is CallTimedOut)
     assert not client.session.busy
 
 
@@ -199,7 +199,7 @@ def test_a_lost_write_cannot_be_refused_by_a_repeated_reply() -> None:
             client.reply(client.sent[-1], NOT_LEADER)
         if client.session.busy:
             client.wake()
-    assert isinstance(client.ending, TimedOut)
+    assert isinstance(client.ending, CallTimedOut)
 
 
 def test_a_late_refusal_settles_the_fate_of_an_earlier_transmission() -> None:
@@ -213,7 +213,7 @@ def test_a_late_refusal_settles_the_fate_of_an_earlier_transmission() -> None:
         client.wake()
         if client.session.busy:
             client.reply(client.sent[-1], NOT_LEADER)
-    assert isinstance(client.ending, Refused)
+    assert isinstance(client.ending, CallRefused)
 
 
 def test_a_late_answer_to_an_earlier_transmission_ends_the_operation() -> None:
@@ -221,7 +221,7 @@ def test_a_late_answer_to_an_earlier_transmission_ends_the_operation() -> None:
     client.begin(WRITE)
     client.wake()
     client.reply(client.sent[0], RESULTS)
-    assert client.ending == Answered(RESULTS)
+    assert client.ending == CallAnswered(RESULTS)
 
 
 def test_all_transmissions_share_the_sequence_and_none_the_request() -> None:
@@ -245,7 +245,7 @@ def test_an_answer_at_the_deadline_comes_too_late() -> None:
     client.begin(WRITE)
     client.now = Nanos(500)
     client.reply(client.sent[0], RESULTS)
-    assert isinstance(client.ending, TimedOut)
+    assert isinstance(client.ending, CallTimedOut)
     assert client.session.receive(client.sent[0], Nanos(501)) == ()
 
 
@@ -254,7 +254,7 @@ def test_a_refusal_at_the_deadline_comes_too_late_as_well() -> None:
     client.begin(WRITE)
     client.now = Nanos(500)
     client.reply(client.sent[0], NOT_LEADER)
-    assert isinstance(client.ending, TimedOut)
+    assert isinstance(client.ending, CallTimedOut)
 
 
 @pytest.mark.parametrize("told", [Undelivered.NEVER_LEFT, Undelivered.BROKE])
@@ -263,7 +263,7 @@ def test_news_of_the_transport_at_the_deadline_ends_the_operation(told: Undelive
     client.begin(WRITE)
     client.now = Nanos(500)
     client.tell(told)
-    assert isinstance(client.ending, TimedOut)
+    assert isinstance(client.ending, CallTimedOut)
 
 
 def test_replies_to_an_earlier_operation_are_ignored() -> None:
@@ -276,7 +276,7 @@ def test_replies_to_an_earlier_operation_are_ignored() -> None:
     client.obey(client.session.unknown_fate(client.sent[0].request, client.now))
     assert client.ending is None
     client.reply(client.sent[1], VALUES)
-    assert client.ending == Answered(VALUES)
+    assert client.ending == CallAnswered(VALUES)
 
 
 def test_a_hint_is_followed_at_once() -> None:
@@ -337,7 +337,7 @@ def test_without_retries_nothing_of_unknown_fate_is_transmitted_again(request_: 
     silent.wake()
     assert silent.now == TIMEOUTS.operation
     for client in (broken, lost, silent):
-        assert isinstance(client.ending, TimedOut)
+        assert isinstance(client.ending, CallTimedOut)
         assert client.targets() == ["n0"]
         assert client.session.dead
 
@@ -349,7 +349,7 @@ def test_without_retries_what_was_refused_is_asked_elsewhere() -> None:
     client.tell(Undelivered.NEVER_LEFT)
     client.tell(RESULTS)
     assert client.targets() == ["n0", "n2", "n0"]
-    assert client.ending == Answered(RESULTS)
+    assert client.ending == CallAnswered(RESULTS)
 
 
 def test_without_retries_an_answer_counts_until_the_deadline() -> None:
@@ -357,7 +357,7 @@ def test_without_retries_an_answer_counts_until_the_deadline() -> None:
     client.begin(WRITE)
     client.now = Nanos(499)
     client.tell(RESULTS)
-    assert client.ending == Answered(RESULTS)
+    assert client.ending == CallAnswered(RESULTS)
 
 
 def test_a_client_that_roams_begins_at_the_next_node_each_time() -> None:
@@ -375,7 +375,7 @@ def test_a_log_is_read_from_whoever_is_asked() -> None:
     client.tell(VALUES)
     assert client.ending is None, "that is no answer to the question"
     client.tell(page)
-    assert client.ending == Answered(page)
+    assert client.ending == CallAnswered(page)
     assert client.targets() == ["n0"]
 
 
@@ -440,7 +440,7 @@ class AnyTransport(RuleBasedStateMachine):
                 case WakeAt(time=time):
                     assert self.now < time <= 500
                     self.wake_at = time
-                case Answered() | Refused() | TimedOut():
+                case CallAnswered() | CallRefused() | CallTimedOut():
                     self.ending = effect
 
     def pick(self, index: int) -> Transmission:
@@ -506,11 +506,11 @@ class AnyTransport(RuleBasedStateMachine):
     def endings_agree_with_the_truth(self) -> None:
         truths = {one.truth for one in self.sent}
         match self.ending:
-            case Answered():
+            case CallAnswered():
                 assert World.EXECUTED in truths
-            case Refused():
+            case CallRefused():
                 assert truths == {World.DEAD}
-            case TimedOut():
+            case CallTimedOut():
                 assert self.now >= 500
                 assert self.session.dead
             case _:
@@ -532,7 +532,7 @@ def test_a_refusal_for_good_ends_the_operation_at_once() -> None:
     client = Scripted()
     client.begin(WRITE)
     client.tell(Unavailable("too large", permanent=True))
-    assert client.ending == Refused("n0: too large")
+    assert client.ending == CallRefused("n0: too large")
     assert not client.session.dead
 
 
@@ -543,7 +543,7 @@ def test_a_refusal_for_good_does_not_settle_an_earlier_transmission() -> None:
     client.tell(Unavailable("too large", permanent=True))
     assert client.ending is None
     client.expire()
-    assert isinstance(client.ending, TimedOut)
+    assert isinstance(client.ending, CallTimedOut)
 
 
 @pytest.mark.parametrize("request_", [WRITE, READ])

@@ -13,13 +13,12 @@ from hypothesis import strategies as st
 
 from hearsay.system_under_test.gossip_raft.core import describe
 from hearsay.system_under_test.gossip_raft.core.log.digest import log_digest, results_digest
-from hearsay.system_under_test.gossip_raft.core.log.image import Answer
+from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import INTEGER_MAX, StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
     Append,
-    Applied,
     Cas,
     ClientId,
     Command,
@@ -27,6 +26,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Dequeue,
     Enqueue,
     Entry,
+    Executed,
     Get,
     Increment,
     LogIndex,
@@ -49,12 +49,12 @@ def entries(of: list[Command]) -> list[Entry]:
     ]
 
 
-def applied(of: list[Command]) -> tuple[StateMachine, list[Answer]]:
+def applied(of: list[Command]) -> tuple[StateMachine, list[SessionAnswer]]:
     machine = StateMachine(Rules())
     return machine, [machine.apply(entry) for entry in entries(of)]
 
 
-def results_of(*of: Command) -> list[Applied | Refused]:
+def results_of(*of: Command) -> list[Executed | Refused]:
     return [answer.results[0] for answer in applied(list(of))[1]]
 
 
@@ -68,33 +68,33 @@ def test_there_is_a_strategy_for_every_command() -> None:
 
 def test_a_key_that_was_deleted_has_no_value() -> None:
     script: list[Command] = [Put("a", 1), Delete("a"), Cas("a", 1, 2)]
-    assert results_of(*script) == [Applied(), Applied(), Applied((None,))]
+    assert results_of(*script) == [Executed(), Executed(), Executed((None,))]
 
 
 def test_a_queue_gives_back_first_what_came_first() -> None:
     script: list[Command] = [Enqueue("q", 1), Enqueue("q", None), Dequeue("q"), Dequeue("q")]
-    assert results_of(*script) == [Applied(), Applied(), Applied((1,)), Applied((None,))]
+    assert results_of(*script) == [Executed(), Executed(), Executed((1,)), Executed((None,))]
 
 
 def test_an_empty_queue_gives_no_value_which_differs_from_the_element_null() -> None:
-    assert results_of(Dequeue("q")) == [Applied(())]
+    assert results_of(Dequeue("q")) == [Executed(())]
     script: list[Command] = [Enqueue("q", None), Dequeue("q"), Dequeue("q")]
-    assert results_of(*script) == [Applied(), Applied((None,)), Applied(())]
+    assert results_of(*script) == [Executed(), Executed((None,)), Executed(())]
 
 
 def test_a_set_holds_nothing_twice() -> None:
     machine, answers = applied([AddToSet("s", 2), AddToSet("s", 1), AddToSet("s", 2)])
     assert machine.read(("s",)) == ((2, 1),)
-    assert {answer.results for answer in answers} == {(Applied(),)}
+    assert {answer.results for answer in answers} == {(Executed(),)}
 
 
 def test_a_counter_answers_the_new_value() -> None:
-    assert results_of(Increment("n", 2), Increment("n", -5)) == [Applied((2,)), Applied((-3,))]
+    assert results_of(Increment("n", 2), Increment("n", -5)) == [Executed((2,)), Executed((-3,))]
 
 
 def test_a_counter_never_leaves_what_a_message_can_hold() -> None:
     high, over = results_of(Increment("n", INTEGER_MAX), Increment("n", 1))
-    assert high == Applied((INTEGER_MAX,))
+    assert high == Executed((INTEGER_MAX,))
     assert over == Refused(f"increment of 'n' by 1: {INTEGER_MAX + 1} is out of range")
 
 

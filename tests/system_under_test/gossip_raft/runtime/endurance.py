@@ -25,7 +25,7 @@ from hearsay.harness.exit_codes import ExitCode, of_verdict
 from hearsay.harness.run.verdict_file import sentence
 from hearsay.harness.wall_clock import RunClock, deadline_after, pause
 from hearsay.histories.journal import read_trace
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import Put
 from hearsay.system_under_test.names import NodeId
@@ -107,7 +107,7 @@ async def _write(
     while not stopped.is_set():
         value += 1
         key = f"{number}-{value}"
-        if isinstance(await client.call(Execute((Put(key, value),))), Answered):
+        if isinstance(await client.call(Execute((Put(key, value),))), CallAnswered):
             acknowledged[key] = value
         if client.dead:
             await client.close()

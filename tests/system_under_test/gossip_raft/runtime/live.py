@@ -10,10 +10,10 @@ from pathlib import Path
 from types import MappingProxyType
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
     Ending,
     Execute,
-    Refused,
     Request,
     SessionTimeouts,
 )
@@ -147,9 +147,9 @@ class LiveCluster:
                 ending = await client.call(request)
             finally:
                 await client.close()
-            if not isinstance(ending, Refused):
+            if not isinstance(ending, CallRefused):
                 break  # A leader stepped down, which may happen on a busy machine.
-        assert isinstance(ending, Answered), ending
+        assert isinstance(ending, CallAnswered), ending
         assert isinstance(ending.reply, Results | Values), ending
         return ending.reply
 

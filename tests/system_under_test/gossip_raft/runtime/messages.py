@@ -46,13 +46,13 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
     Append,
-    Applied,
     Cas,
     Compacted,
     Delete,
     Dequeue,
     Enqueue,
     Entry,
+    Executed,
     Get,
     Increment,
     Membership,
@@ -101,7 +101,7 @@ changes = st.builds(SetMembership, memberships).map(lambda change: (change,))
 entries = st.builds(Entry, naturals, naturals, st.none() | sessions, some(commands)) | st.builds(
     Entry, naturals, naturals, st.none(), changes
 )
-results = st.builds(Applied, some(values)) | st.builds(Refused, texts)
+results = st.builds(Executed, some(values)) | st.builds(Refused, texts)
 records = st.builds(
     GossipRecord,
     node=texts,

@@ -13,13 +13,13 @@ from pathlib import Path
 import httpx
 import pytest
 
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Ending, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Ending, Execute
 from hearsay.system_under_test.gossip_raft.core.log.raw_log import RETENTION
 from hearsay.system_under_test.gossip_raft.core.messages import Results
 from hearsay.system_under_test.gossip_raft.core.types import (
-    Applied,
     ClientId,
     Command,
+    Executed,
     LogIndex,
     Position,
     Raw,
@@ -58,7 +58,7 @@ class FakeCluster:
             self.log.append((client, request))
             clients.append(client)
         position = Position(Term(1), LogIndex(clients.index(client) + 1))
-        return Answered(Results(position, (Applied(()),)))
+        return CallAnswered(Results(position, (Executed(()),)))
 
     async def commands_at(self, position: Position) -> tuple[Command, ...] | None:
         return None if self.compacted else self.log[position.index - 1][1].commands

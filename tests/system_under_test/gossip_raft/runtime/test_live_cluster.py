@@ -13,11 +13,11 @@ import pytest
 
 from hearsay.histories.cluster.trace import Booted, NodeEvent, Stopped
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     Execute,
-    Refused,
     SessionTimeouts,
-    TimedOut,
 )
 from hearsay.system_under_test.gossip_raft.core.types import Cas, ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
@@ -107,12 +107,12 @@ async def test_what_a_dead_cluster_and_a_silent_one_leave_behind(tmp_path: Path)
             await process.pause()
         client = cluster.client(timeouts=impatient)
         # Even a stopped process may have received the request in its socket.
-        assert isinstance(await client.call(Execute((Put("x", 2),))), TimedOut | Refused)
+        assert isinstance(await client.call(Execute((Put("x", 2),))), CallTimedOut | CallRefused)
         await client.close()
         for process in cluster.processes.nodes.values():
             await process.kill()
         client = cluster.client(timeouts=impatient)
-        assert isinstance(await client.call(Execute((Put("x", 3),))), Refused)
+        assert isinstance(await client.call(Execute((Put("x", 3),))), CallRefused)
         assert not client.dead
         await client.close()
 
@@ -166,7 +166,7 @@ async def test_a_bug_of_the_zoo_runs_live(tmp_path: Path) -> None:
             NodeId("n0"),
             "test",
         )
-        assert isinstance(await client.call(Execute((Put("x", incarnation),))), Answered)
+        assert isinstance(await client.call(Execute((Put("x", incarnation),))), CallAnswered)
         await client.close()
         await node.kill()
     lines = (tmp_path / "n0" / "trace.jsonl").read_bytes().splitlines()
@@ -184,7 +184,7 @@ async def test_a_node_whose_disk_fails_stops_and_acknowledges_nothing(tmp_path: 
         size = (tmp_path / "n0" / "trace.jsonl").stat().st_size
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, size))
         client = cluster.client(timeouts=SessionTimeouts(operation=Nanos(2_000_000_000)))
-        assert isinstance(await client.call(Execute((Put("x", 30),))), TimedOut)
+        assert isinstance(await client.call(Execute((Put("x", 30),))), CallTimedOut)
         await client.close()
         async with asyncio.timeout(10):
             death = await cluster.deaths.get()

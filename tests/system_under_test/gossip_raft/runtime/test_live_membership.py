@@ -16,7 +16,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Valid, Verdict
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
     RemoveServer,
@@ -98,7 +98,7 @@ class Writer:
                 return
             element = f"{self._name}.{number}"
             ending = await self._client.call(Execute((Append("log", element),)))
-            assert isinstance(ending, Answered), ending
+            assert isinstance(ending, CallAnswered), ending
             self.acknowledged.append(element)
             self.progress.set()
 
@@ -169,7 +169,7 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path, tls: bo
             ClientId("last"), {N3: address}, N3, "test", PATIENCE, security=cluster.security
         )
         ending = await client.call(Execute((Put("y", 1),)))
-        assert isinstance(ending, Answered)
+        assert isinstance(ending, CallAnswered)
         await client.close()
         assert cluster.deaths.empty()
     verdict = judge(tmp_path, [*cluster.addresses, N3])

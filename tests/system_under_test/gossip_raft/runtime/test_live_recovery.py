@@ -14,8 +14,8 @@ from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.trace import NodeEvent, SnapshotInstalled
 from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallRefused,
     Execute,
-    Refused,
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
@@ -144,7 +144,7 @@ async def test_a_node_whose_disk_is_full_refuses_writes_and_serves_on(tiny_disk:
                 number += 1
                 ending = await client.call(Execute((Put("big", f"{number}" * 100_000),)))
                 # On a busy machine, a connection may also be refused, or an answer come too late.
-                reason = ending.reason if isinstance(ending, Refused) else ""
+                reason = ending.reason if isinstance(ending, CallRefused) else ""
                 if client.dead:
                     await client.close()
                     client = cluster.client("n0", short)

@@ -9,17 +9,17 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     SlowClose,
 )
 from hearsay.system_under_test.control import CLIENTS, Link
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     Ending,
     SessionTimeouts,
-    TimedOut,
 )
-from hearsay.system_under_test.gossip_raft.core.client_session import Refused as NeverExecuted
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
@@ -65,20 +65,20 @@ def test_a_node_without_faults_answers() -> None:
     ended = world.ask()
     world.run()
     ((_, ending),) = ended
-    assert isinstance(ending, Answered)
+    assert isinstance(ending, CallAnswered)
 
 
 def test_a_refused_client_knows_that_nothing_was_executed() -> None:
     world = Alone()
-    done(world.cluster.impose([world.there], Refused()))
+    done(world.cluster.impose([world.there], Refusing()))
     ended = world.ask()
     world.run(11_000)
     ((_, ending),) = ended
-    assert isinstance(ending, NeverExecuted)
-    done(world.cluster.lift([world.there], Refused()))
+    assert isinstance(ending, CallRefused)
+    done(world.cluster.lift([world.there], Refusing()))
     again = world.ask()
     world.run()
-    assert isinstance(again[0][1], Answered)
+    assert isinstance(again[0][1], CallAnswered)
 
 
 def test_a_crowded_node_answers_the_first_and_refuses_the_next() -> None:
@@ -86,8 +86,8 @@ def test_a_crowded_node_answers_the_first_and_refuses_the_next() -> None:
     done(world.cluster.impose([world.there], Crowded(1)))
     first, second = world.ask(), world.ask()
     world.run(11_000)
-    assert isinstance(first[0][1], Answered)
-    assert isinstance(second[0][1], NeverExecuted)
+    assert isinstance(first[0][1], CallAnswered)
+    assert isinstance(second[0][1], CallRefused)
 
 
 def test_on_a_half_open_connection_a_client_waits_in_vain_and_a_new_one_does_not() -> None:
@@ -97,9 +97,9 @@ def test_on_a_half_open_connection_a_client_waits_in_vain_and_a_new_one_does_not
     waiting, asked = world.ask("old"), world.ask("new")
     world.run(9_000)
     assert waiting == []
-    assert isinstance(asked[0][1], Answered)
+    assert isinstance(asked[0][1], CallAnswered)
     world.run(2_000)
-    assert isinstance(waiting[0][1], TimedOut)
+    assert isinstance(waiting[0][1], CallTimedOut)
 
 
 def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> None:
@@ -126,4 +126,4 @@ def test_a_failed_call_may_have_been_executed_for_all_its_client_knows() -> None
     ended = world.ask()
     world.run(11_000)
     ((_, ending),) = ended
-    assert isinstance(ending, TimedOut)
+    assert isinstance(ending, CallTimedOut)

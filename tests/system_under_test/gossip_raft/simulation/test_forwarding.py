@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     ClientSession,
     Ending,
     Execute,
-    Refused,
     SessionTimeouts,
-    TimedOut,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -23,8 +23,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Unavailable,
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
-    Applied,
     ClientId,
+    Executed,
     LogIndex,
     Position,
     Put,
@@ -38,7 +38,7 @@ from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 NODES = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 NAME = ClientId("p0")
-DONE = Results(Position(Term(1), LogIndex(2)), (Applied(),))
+DONE = Results(Position(Term(1), LogIndex(2)), (Executed(),))
 
 
 class Caller:
@@ -73,7 +73,7 @@ def test_a_write_says_where_it_is_to_be_acknowledged_and_is_done_when_it_is() ->
     caller.hear(Forwarded(NODES[0]), "n1", asked.request)
     assert caller.ended == []
     caller.acknowledge(DONE)
-    assert caller.ended == [Answered(DONE)]
+    assert caller.ended == [CallAnswered(DONE)]
 
 
 def test_what_is_told_of_another_write_is_not_taken_for_this_one() -> None:
@@ -86,7 +86,7 @@ def test_what_is_told_of_another_write_is_not_taken_for_this_one() -> None:
 def test_the_only_transmission_that_was_refused_was_not_executed() -> None:
     caller = Caller()
     caller.acknowledge(Unavailable("too late", permanent=True))
-    assert [type(ending) for ending in caller.ended] == [Refused]
+    assert [type(ending) for ending in caller.ended] == [CallRefused]
 
 
 def test_of_several_transmissions_nobody_knows_which_one_was_refused() -> None:
@@ -96,4 +96,4 @@ def test_of_several_transmissions_nobody_knows_which_one_was_refused() -> None:
     caller.acknowledge(Unavailable("too late", permanent=True))
     assert caller.ended == []
     caller.scheduler.run_for(400 * MS)
-    assert [type(ending) for ending in caller.ended] == [TimedOut]
+    assert [type(ending) for ending in caller.ended] == [CallTimedOut]

@@ -19,7 +19,7 @@ from hearsay.system_under_test.conditions import (
     HalfOpen,
     Meddled,
     Meddling,
-    Refused,
+    Refusing,
     Slow,
     SlowClose,
     Throttled,
@@ -127,13 +127,13 @@ def test_a_cut_loses_what_is_sent_and_what_is_under_way_in_one_direction(world: 
 
 def test_a_refusal_is_certain_and_meets_requests_only(world: World) -> None:
     client = Link(CLIENTS, "b")
-    world.network.impose([AB, client], Refused())
+    world.network.impose([AB, client], Refusing())
     world.send("a", "b", HEARTBEAT)
     asked = world.send("p1", "b", READ)
     reply = world.send("a", "b", HEARTBEAT_REPLY)
     assert world.run() == [reply]
     assert (asked, True) in [(message.request, sure) for message, sure in world.bounced]
-    assert "refused 2 requests on 2 links" in world.network.lift([AB, client], Refused()).words
+    assert "refused 2 requests on 2 links" in world.network.lift([AB, client], Refusing()).words
     assert world.passes()
     assert world.run_one("p1", "b", READ) == 1
 
@@ -325,7 +325,7 @@ def test_conditions_are_lifted_one_by_one(world: World) -> None:
 
 EVERY: tuple[Condition, ...] = (
     CUT,
-    Refused(),
+    Refusing(),
     Slow(Nanos(SECOND)),
     Throttled(1),
     HalfOpen(),
@@ -353,7 +353,7 @@ def test_healing_all_lifts_every_condition(world: World, condition: Condition) -
 
 @given(
     st.lists(
-        st.sampled_from((Meddled(Meddling.REORDER), Slow(Nanos(SECOND)), Refused(), CUT))
+        st.sampled_from((Meddled(Meddling.REORDER), Slow(Nanos(SECOND)), Refusing(), CUT))
         | st.integers(1, 2_000)
         | st.just("p1"),
         min_size=10,

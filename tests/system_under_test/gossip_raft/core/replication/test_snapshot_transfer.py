@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import SnapshotChunk
 from hearsay.system_under_test.gossip_raft.core.replication.snapshot_transfer import (
+    SnapshotReceiver,
     SnapshotSource,
-    Transfer,
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
@@ -40,7 +40,7 @@ def source_with(held: Snapshot) -> tuple[NodeState, SnapshotSource]:
     return state, SnapshotSource(state)
 
 
-def ask(source: SnapshotSource, transfer: Transfer, bytes_max: int) -> SnapshotChunk:
+def ask(source: SnapshotSource, transfer: SnapshotReceiver, bytes_max: int) -> SnapshotChunk:
     chunk = source.chunk_for(N1, transfer.next_pull(bytes_max))
     assert chunk is not None
     return chunk
@@ -51,7 +51,7 @@ def test_whatever_is_lost_or_repeated_the_image_comes_whole(
     image: bytes, bytes_max: int, rng: random.Random
 ) -> None:
     _, source = source_with(snapshot(5, image))
-    transfer = Transfer()
+    transfer = SnapshotReceiver()
     transfer.want(N0, Position(Term(1), LogIndex(5)))
     came: list[SnapshotChunk] = []
     while transfer.snapshot() is None:
@@ -68,7 +68,7 @@ def test_whatever_is_lost_or_repeated_the_image_comes_whole(
 
 def test_a_source_goes_on_with_the_snapshot_it_began_to_serve() -> None:
     state, source = source_with(snapshot(5, b"old image"))
-    transfer = Transfer()
+    transfer = SnapshotReceiver()
     assert transfer.add(ask(source, transfer, 4))
     state.snapshot = snapshot(9, b"new image")
     source.tick()
@@ -78,7 +78,7 @@ def test_a_source_goes_on_with_the_snapshot_it_began_to_serve() -> None:
 
 def test_a_source_that_forgot_it_serves_the_newer_one_from_its_beginning() -> None:
     state, source = source_with(snapshot(5, b"old image"))
-    transfer = Transfer()
+    transfer = SnapshotReceiver()
     assert transfer.add(ask(source, transfer, 4))
     state.snapshot = snapshot(9, b"new image")
     state.now = Nanos(10**12)
@@ -92,7 +92,7 @@ def test_a_source_that_forgot_it_serves_the_newer_one_from_its_beginning() -> No
 
 def test_an_image_with_another_digest_is_never_handed_out() -> None:
     _, source = source_with(snapshot(5, b"image"))
-    transfer = Transfer()
+    transfer = SnapshotReceiver()
     chunk = ask(source, transfer, 40)
     assert not transfer.add(replace(chunk, chunk=b"imagE"))
     assert transfer.snapshot() is None
@@ -102,7 +102,7 @@ def test_an_image_with_another_digest_is_never_handed_out() -> None:
 
 def test_chunks_that_make_no_sense_end_the_transfer() -> None:
     _, source = source_with(snapshot(5, b"image"))
-    transfer = Transfer()
+    transfer = SnapshotReceiver()
     chunk = ask(source, transfer, 2)
     assert not transfer.add(replace(chunk, offset=1))
     assert not transfer.add(replace(chunk, chunk=b""))

@@ -11,12 +11,12 @@ import httpx
 import pytest
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Ending, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Ending, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import ReadKeys, Results
-from hearsay.system_under_test.gossip_raft.core.types import Applied, LogIndex, Position, Raw, Term
+from hearsay.system_under_test.gossip_raft.core.types import Executed, LogIndex, Position, Raw, Term
 from hearsay.system_under_test.gossip_raft.runtime.errors import BodyTooSlow
 from hearsay.system_under_test.gossip_raft.runtime.gateway import admission
-from hearsay.system_under_test.gossip_raft.runtime.gateway.admission import Admission
+from hearsay.system_under_test.gossip_raft.runtime.gateway.admission import RequestLimiter
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
     GatewayHttp,
     GatewayService,
@@ -39,7 +39,7 @@ class Stalled:
     async def execute(self, request: Execute | ReadKeys) -> Ending:
         self.entered.put_nowait(request)
         await self.go_on.wait()
-        return Answered(Results(Position(Term(1), LogIndex(1)), (Applied(()),)))
+        return CallAnswered(Results(Position(Term(1), LogIndex(1)), (Executed(()),)))
 
     async def log(self) -> RawObjects | None:
         return self.raw
@@ -114,7 +114,7 @@ async def test_a_request_that_fails_leaves_its_place() -> None:
     async def broken(*_: Any) -> None:
         raise RuntimeError
 
-    async with http_of(Admission(broken, lambda _: broken, 1, 1)) as http:
+    async with http_of(RequestLimiter(broken, lambda _: broken, 1, 1)) as http:
         for _ in range(3):
             with pytest.raises(RuntimeError):
                 await http.get("/")
@@ -178,7 +178,7 @@ async def test_a_body_has_a_deadline() -> None:
         while (await receive())["more_body"]:
             pass
 
-    async with http_of(Admission(read, lambda _: read, 1, 1, body_s=0)) as http:
+    async with http_of(RequestLimiter(read, lambda _: read, 1, 1, body_s=0)) as http:
         with pytest.raises(BodyTooSlow):
             await http.post("/", content=endless()[0])
 

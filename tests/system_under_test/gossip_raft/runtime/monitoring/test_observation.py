@@ -22,7 +22,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from prometheus_client.parser import text_string_to_metric_families
 
-from hearsay.system_under_test.gossip_raft.core.client_session import Answered, Execute
+from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Digest,
     Heartbeat,
@@ -60,7 +60,7 @@ async def alone(tmp_path: Path) -> AsyncIterator[NodeInProcess]:
 async def write(node: NodeInProcess, count: int) -> None:
     client = GrpcClient(ClientId("c"), {N0: node.address}, N0, "test")
     for number in range(count):
-        assert isinstance(await client.call(Execute((Put("x", number),))), Answered)
+        assert isinstance(await client.call(Execute((Put("x", number),))), CallAnswered)
     await client.close()
 
 

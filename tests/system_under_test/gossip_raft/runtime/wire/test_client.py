@@ -11,12 +11,12 @@ import grpc
 import pytest
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    Answered,
+    CallAnswered,
+    CallRefused,
+    CallTimedOut,
     ClientSession,
     Execute,
-    Refused,
     SessionTimeouts,
-    TimedOut,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -30,8 +30,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Results,
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
-    Applied,
     ClientId,
+    Executed,
     LogIndex,
     Position,
     Put,
@@ -52,7 +52,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 N0 = NodeId("n0")
 WRITE = Execute((Put("x", 1),))
-RESULTS = Results(Position(Term(1), LogIndex(2)), (Applied(),))
+RESULTS = Results(Position(Term(1), LogIndex(2)), (Executed(),))
 QUESTION = Message("c", N0, RequestId(1), Term(0), (), GetStatus())
 TIMEOUTS = SessionTimeouts(attempt=Nanos(200_000_000), operation=Nanos(600_000_000))
 PATIENCE = SessionTimeouts(attempt=Nanos(10_000_000_000), operation=Nanos(20_000_000_000))
@@ -100,7 +100,7 @@ async def test_an_answer_ends_the_call() -> None:
     async with FakeNode(RESULTS).serving() as node:
         client = client_of(node.address, PATIENCE)
         for _ in range(2):
-            assert await client.call(WRITE) == Answered(RESULTS)
+            assert await client.call(WRITE) == CallAnswered(RESULTS)
         sessions = [m.body.session.sequence for m in node.asked if isinstance(m.body, PutEntries)]
         assert sessions == [1, 2]
         await client.close()
@@ -127,7 +127,7 @@ async def test_a_witness_hears_how_every_transmission_ended() -> None:
     heard.clear()
     async with FakeNode(RESULTS, silent=True).serving() as node:
         client = client_at(node.address, TIMEOUTS)
-        assert isinstance(await client.call(WRITE), TimedOut)
+        assert isinstance(await client.call(WRITE), CallTimedOut)
         await client.close()
     assert heard
     assert {came for *_, came in heard} == {"gave no answer in time"}
@@ -154,7 +154,7 @@ async def test_an_operation_that_was_never_sent_is_refused_and_the_client_lives(
     port = ReservedPort()
     client = client_of(port.address)
     for _ in range(2):
-        assert isinstance(await client.call(WRITE), Refused)
+        assert isinstance(await client.call(WRITE), CallRefused)
         assert not client.dead
     await client.close()
     port.close()
@@ -164,7 +164,7 @@ async def test_so_shortly_before_its_deadline_an_operation_is_not_sent() -> None
     async with FakeNode(RESULTS).serving() as node:
         hasty = SessionTimeouts(attempt=Nanos(10_000_000), operation=Nanos(10_000_000))
         client = client_of(node.address, hasty)
-        assert isinstance(await client.call(WRITE), Refused)
+        assert isinstance(await client.call(WRITE), CallRefused)
         assert node.asked == []
         await client.close()
 
@@ -172,7 +172,7 @@ async def test_so_shortly_before_its_deadline_an_operation_is_not_sent() -> None
 async def test_a_call_that_broke_off_is_of_unknown_fate() -> None:
     async with FakeNode(None).serving() as node:
         client = client_of(node.address)
-        assert isinstance(await client.call(WRITE), TimedOut)
+        assert isinstance(await client.call(WRITE), CallTimedOut)
         assert client.dead
         assert node.asked
         await client.close()
@@ -186,7 +186,7 @@ async def test_what_waits_on_a_connection_that_breaks_is_of_unknown_fate() -> No
         async with asyncio.timeout(10):
             await node.was_asked.wait()
     # The node is gone, and nobody knows whether it executed the request before.
-    assert isinstance(await call, TimedOut)
+    assert isinstance(await call, CallTimedOut)
     assert client.dead
     await client.close()
 
@@ -195,7 +195,7 @@ async def test_an_answer_that_makes_no_sense_is_of_unknown_fate() -> None:
     async with FakeNode(RESULTS).serving() as node:
         other = GrpcClient(ClientId("c"), {N0: node.address}, N0, "other", TIMEOUTS)
         # The node fails at a message of another cluster; the client cannot know what it did.
-        assert isinstance(await other.call(WRITE), TimedOut)
+        assert isinstance(await other.call(WRITE), CallTimedOut)
         await other.close()
 
 
@@ -210,14 +210,14 @@ async def test_what_cannot_be_encoded_is_the_callers_fault() -> None:
 
 @pytest.mark.parametrize(
     ("answer", "ending"),
-    [(RESULTS, Answered), (Lost("deposed"), TimedOut), (NotLeader(None), TimedOut)],
+    [(RESULTS, CallAnswered), (Lost("deposed"), CallTimedOut), (NotLeader(None), CallTimedOut)],
 )
 async def test_an_acknowledgement_answers_a_write(
     answer: Results | Lost | NotLeader, ending: type[object]
 ) -> None:
     async with FakeNode(Forwarded(NodeId("n1"))).serving() as node:
         connections = Connections({N0: node.address}, "test")
-        timeouts = PATIENCE if ending is Answered else TIMEOUTS
+        timeouts = PATIENCE if ending is CallAnswered else TIMEOUTS
         session = ClientSession(ClientId("c"), (N0,), N0, timeouts)
         runner = SessionRunner(session, connections, timeouts, acknowledge_to="127.0.0.1:1")
         call = asyncio.get_running_loop().create_task(runner.call(WRITE))
