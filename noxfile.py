@@ -201,6 +201,9 @@ def definition(session: nox.Session) -> None:
 
 @nox.session
 def differential(session: nox.Session) -> None:
-    """Compare verdicts on thirty thousand small histories of transactions with brute force."""
-    count = session.posargs or ["30000"]
+    """Compare verdicts on 100,000 small histories of transactions with brute force.
+
+    There are 25,000 each of lists and of registers, with unique and with repeated values.
+    """
+    count = session.posargs or ["25000"]
     session.run(PYTHON, "-m", "tests.checker.transactions.differential", *count)

@@ -200,10 +200,10 @@ def judge_lists(
             length = seen_offset[m + 1] - start
             if not own:
                 external[m] = 1
-                if length > 0 and not repeated[seen[start + length - 1]]:
-                    w = writer[seen[start + length - 1]]
-                    if w >= 0 and final[w] == 0 and txn_of[w] != t:
-                        flags |= INTERMEDIATE
+            if length > 0 and not repeated[seen[start + length - 1]]:
+                w = writer[seen[start + length - 1]]
+                if w >= 0 and final[w] == 0 and txn_of[w] != t:
+                    flags |= INTERMEDIATE
             for later in range(m + 1, offset[t + 1]):
                 if key[later] == k and f[later] == WRITE and not repeated[argument[later]]:
                     at = position[argument[later]]

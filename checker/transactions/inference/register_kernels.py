@@ -72,7 +72,7 @@ def judge_registers(
                 if w < 0:
                     flags |= GARBAGE
                 elif txn_of[w] == t:
-                    if w > m and not own:
+                    if w > m:
                         flags |= FUTURE
                 elif outcome[txn_of[w]] == FAILED:
                     flags |= ABORTED
@@ -129,7 +129,7 @@ def link_register_reads(
                     continue
                 w = writer[slot]
                 foreign = w >= 0 and outcome[txn_of[w]] != FAILED and txn_of[w] != t
-                if foreign and external[m]:
+                if foreign:
                     src[edges] = txn_of[w]
                     dst[edges] = t
                     kind[edges] = WR

@@ -1,6 +1,6 @@
 """Compare the checker with the definitions on many random histories.
 
-The tests run about a thousand; ``python -m tests.checker.transactions.differential 30000`` runs as
+The tests run about a thousand; ``python -m tests.checker.transactions.differential 25000`` runs as
 many as you like.
 """
 
@@ -9,7 +9,8 @@ from __future__ import annotations
 import random
 import sys
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from functools import partial
 
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import RULES_OUT, implied_by, ruled_out_by
@@ -21,6 +22,7 @@ from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.definitions import broken_levels, relations
 from tests.checker.transactions.oracle import (
     is_causal,
+    is_read_committed,
     is_serializable,
     is_snapshot_isolated,
     is_visible,
@@ -38,6 +40,22 @@ VISIBILITY = (
     *("strong-session-read-atomic", "strong-session-causal-cerone"),
 )
 
+_DEFINITIONS: dict[str, Callable[[History], bool | None]] = {
+    "strict-serializable": partial(is_serializable, strict=True),
+    "strong-session-serializable": partial(is_serializable, sessions=True),
+    "serializable": is_serializable,
+    "strong-snapshot-isolation": partial(is_snapshot_isolated, strict=True),
+    "strong-session-snapshot-isolation": partial(is_snapshot_isolated, sessions=True),
+    "snapshot-isolation": is_snapshot_isolated,
+    "strong-session-causal-cerone": partial(is_visible, transitively=True, sessions=True),
+    "causal-cerone": partial(is_visible, transitively=True),
+    "causal": is_causal,
+    "strong-session-read-atomic": partial(is_visible, transitively=False, sessions=True),
+    "read-atomic": partial(is_visible, transitively=False),
+    "strong-session-read-committed": partial(is_read_committed, sessions=True),
+    "read-committed": is_read_committed,
+}
+
 
 def judged(history: History, *, lists: bool, models: Collection[str] = DEMANDS) -> Judgement:
     workload = "append" if lists else "wr"
@@ -54,12 +72,7 @@ def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
         rng = random.Random(seed)
         history = small_history(rng, lists=lists, read_back=rng.random() < 0.7)
         judgement = judged(history, lists=lists)
-        truth: dict[str, bool | None] = {**_truth(history)}
-        if not lists:
-            truth |= _truth_of_visibility(history, truth["strong-session-serializable"] is True)
-        for model, holds in truth.items():
-            if holds is None:
-                continue
+        for model, holds in _truth(history, lists=lists).items():
             possible = model not in judgement.ruled_out
             what = "missed" if possible else "false alarm"
             assert possible == holds, in_words(seed, model, what, history)
@@ -78,7 +91,7 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
         rng = random.Random(seed)
         history = with_fewer_values(small_history(rng, lists=lists, read_back=True), rng)
         kept: frozenset[str] = frozenset()
-        for model, holds in reversed(_truth(history).items()):
+        for model, holds in _truth(history, lists=lists).items():
             if model in kept:
                 counts[f"{model}: kept"] += 1
                 continue
@@ -96,31 +109,15 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
     return counts
 
 
-def _truth(history: History) -> dict[str, bool]:
-    return {
-        "serializable": is_serializable(history),
-        "strong-session-serializable": is_serializable(history, sessions=True),
-        "strict-serializable": is_serializable(history, strict=True),
-        "snapshot-isolation": is_snapshot_isolated(history),
-        "strong-session-snapshot-isolation": is_snapshot_isolated(history, sessions=True),
-        "strong-snapshot-isolation": is_snapshot_isolated(history, strict=True),
-    }
-
-
-def _truth_of_visibility(history: History, is_serial: bool) -> dict[str, bool | None]:
-    """Judge models of visibility, which works only for registers with each value written once.
-
-    A serial order that keeps each process in order (``is_serial``) satisfies them all.
-    """
-    if is_serial:
-        return dict.fromkeys(VISIBILITY, True)
-    return {
-        "causal": is_causal(history),
-        "read-atomic": is_visible(history, transitively=False),
-        "causal-cerone": is_visible(history, transitively=True),
-        "strong-session-read-atomic": is_visible(history, transitively=False, sessions=True),
-        "strong-session-causal-cerone": is_visible(history, transitively=True, sessions=True),
-    }
+def _truth(history: History, *, lists: bool) -> dict[str, bool]:
+    """Return which models hold by brute force, stronger ones first."""
+    truth: dict[str, bool] = {}
+    for model, decide in _DEFINITIONS.items():
+        if any(holds and model in implied_by(stronger) for stronger, holds in truth.items()):
+            truth[model] = True
+        elif not (lists and model == "causal") and (holds := decide(history)) is not None:
+            truth[model] = holds
+    return truth
 
 
 def against_definitions(seeds: range) -> Counter[str]:

@@ -1,15 +1,32 @@
-"""Decide serializability and snapshot isolation by brute force, straight from the definitions."""
+"""Decide isolation levels by brute force, straight from the definitions."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import chain, combinations
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import combinations, product
+from typing import NamedTuple
 
-from hearsay.histories.call import Append, Failed, Indeterminate, Ok, Read, Txn, Value, Write
+from hearsay.histories.call import (
+    Append,
+    Failed,
+    Indeterminate,
+    Ok,
+    Read,
+    Scalar,
+    Txn,
+    Value,
+    Write,
+)
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 State = tuple[tuple[str, Value], ...]
+Versions = Mapping[str, tuple[tuple[int, Value], ...]]
+"""The versions of each key in the order of commits, each as (its writer, its value)."""
+
+_NOBODY = -1
+"""The writer of the nil that a key holds at first."""
 
 
 def is_serializable(history: History, *, sessions: bool = False, strict: bool = False) -> bool:
@@ -40,94 +57,156 @@ def is_causal(history: History) -> bool | None:
     """Return whether no transaction read a value that it knew to be overwritten.
 
     A transaction knows of the earlier ones of its process and of those that it read from, and of
-    all that they knew of (Bouajjani et al. 2017). For registers only. Return None if a read is
+    all that they knew of (Bouajjani et al. 2017). For registers only. Return None if a read may be
     wrong by itself: this model does not speak of such reads.
     """
     ops = [op for op in history.ops if not isinstance(op.outcome, Failed)]
-    makers = {(key, _installed(op, {})[key]): op.index for op in ops for key in _written(op)}
-    reads = {op.index: [each for each in _seen_outside(op) if each[1] is not None] for op in ops}
-    if not makers.keys() >= set(chain(*reads.values())) or not _explains_itself(ops):
+    left = {op.index: _installed(op, {}) for op in ops}
+    choices = [
+        [(op.index, key, at) for at in left if at != op.index and (key, value) in left[at].items()]
+        + ([(op.index, key, _NOBODY)] if value is None else [])
+        for op in ops
+        for key, value in dict.fromkeys(_seen_outside(op))
+    ]
+    if not _explains_itself(ops):
         return None
-    if any(makers[read] == index for index, some in reads.items() for read in some):
-        return None
+    if any(_misses_nothing(ops, reads) for reads in product(*choices)):
+        return True
+    writes = Counter(m for op in history.ops if isinstance(op.call, Txn) for m in op.call.micro)
+    seen = (Write(key, value) for op in ops for key, value in dict.fromkeys(_seen_outside(op)))
+    sound = (sum(writer != _NOBODY for _, _, writer in each) for each in choices)
+    return None if any(writes[w] > count for w, count in zip(seen, sound, strict=True)) else False
+
+
+def _misses_nothing(ops: list[Op], reads: Sequence[tuple[int, str, int]]) -> bool:
+    """Return whether the reads, each as (reader, key, writer), are causally consistent."""
     known = {
         op.index: {one.index for one in ops if _precedes(one, op, True, False)}
-        | {makers[read] for read in reads[op.index]}
+        | {writer for reader, _, writer in reads if reader == op.index}
+        | {_NOBODY}
         for op in ops
     }
     for _ in ops:
         for knows in known.values():
-            knows.update(*(known[other] for other in tuple(knows)))
-    return not any(
-        op.index in known[op.index]
-        or any(
-            other in known[op.index] and (value is None or makers[key, value] in known[other])
-            for key, value in _seen_outside(op)
-            for (written, _), other in makers.items()
-            if written == key
-        )
-        for op in ops
+            knows.update(*(known.get(other, ()) for other in tuple(knows)))
+    return not any(index in knows for index, knows in known.items()) and not any(
+        other.index in known[reader] and writer in known[other.index] and key in _written(other)
+        for reader, key, writer in reads
+        for other in ops
     )
+
+
+def is_read_committed(history: History, *, sessions: bool = False) -> bool:
+    """Return whether some order of commits lets each read see what was committed before.
+
+    A read may also see earlier writes of its own transaction; as in Elle, it need not.
+    """
+
+    def may_know(op: Op, past: _Past) -> Iterator[frozenset[int]]:
+        for key, answer, own in _reads(op):
+            held = [None, *(value for _, value in past.versions.get(key, ()))]
+            for value in own:
+                before = held[-1] if isinstance(held[-1], tuple) else ()
+                held.append((*before, value) if isinstance(answer, tuple) else value)
+            if answer not in held:
+                return
+        yield frozenset()
+
+    return any(_commits(ops, _Past({}, {}), may_know, sessions) for ops in _committed(history))
 
 
 def is_visible(history: History, *, transitively: bool, sessions: bool = False) -> bool:
     """Return whether writes can be ordered so that no transaction missed a write that it knew of.
 
     A transaction knows of those that it read from, with ``transitively`` of all that they knew of,
-    and with ``sessions`` of the earlier ones of its process (Biswas & Enea 2019). For registers
-    only.
+    and with ``sessions`` of the earlier ones of its process (Biswas & Enea 2019).
     """
 
-    def continues(order: tuple[Op, ...], chosen: list[Op]) -> bool:
-        # What an order explains, its beginning explains, too.
-        return _fits(order, transitively, sessions) and (
-            len(order) == len(chosen)
-            or any(continues((*order, op), chosen) for op in chosen if op not in order)
-        )
+    def may_know(op: Op, past: _Past) -> Iterator[frozenset[int]]:
+        before = {at for at in past.known if sessions and history.op(at).process == op.process}
+        for choice in product(*_versions_seen(op, past.versions)):
+            read = dict(choice)
+            known = before | {past.versions[key][at - 1][0] for key, at in choice if at}
+            known = known.union(*(past.known[other] for other in known if transitively))
+            missed = {by for key, at in choice for by, _ in past.versions.get(key, ())[at:]}
+            if len(read) == len(set(choice)) and known.isdisjoint(missed):
+                yield frozenset(known)
 
-    return any(continues((), chosen) for chosen in _committed(history))
+    return _sees_own_writes(history) and any(
+        _commits(ops, _Past({}, {}), may_know, sessions) for ops in _committed(history)
+    )
 
 
-def _fits(order: tuple[Op, ...], transitively: bool, sessions: bool) -> bool:
-    """Return whether the transactions may have been installed in this order."""
-    states: dict[str, list[Value]] = {}
-    makers: dict[str, list[Op]] = {}
-    for op in order:
-        for key in _written(op):
-            after = _installed(op, {key: states.get(key, [None])[-1]})
-            states.setdefault(key, [None]).append(after[key])
-            makers.setdefault(key, []).append(op)
-    known: dict[int, set[int]] = {}
-    for place, op in enumerate(order):
-        versions: dict[str, int] = {}
-        for key, seen in _seen_outside(op):
-            held = states.get(key, [None])
-            if seen not in held or versions.setdefault(key, held.index(seen)) != held.index(seen):
+class _Past(NamedTuple):
+    """What is committed so far: the versions of each key, and whom each transaction knew of."""
+
+    versions: Versions
+    known: Mapping[int, frozenset[int]]
+
+
+def _commits(
+    left: list[Op],
+    past: _Past,
+    may_know: Callable[[Op, _Past], Iterable[frozenset[int]]],
+    sessions: bool,
+) -> bool:
+    """Return whether the transactions that are ``left`` can commit in some order.
+
+    ``may_know`` yields whom a transaction knows of, once for each way to explain its reads.
+    """
+    for op in left:
+        if any(_precedes(other, op, sessions, False) for other in left):
+            continue
+        for known in set(may_know(op, past)):
+            after = _installed(op, {key: each[-1][1] for key, each in past.versions.items()})
+            new = {
+                key: (*past.versions.get(key, ()), (op.index, after[key])) for key in _written(op)
+            }
+            later = _Past({**past.versions, **new}, {**past.known, op.index: known})
+            if _commits([other for other in left if other is not op], later, may_know, sessions):
+                return True
+    return not left
+
+
+def _versions_seen(op: Op, versions: Versions) -> Iterator[list[tuple[str, int]]]:
+    """Yield for each read the versions that it may have seen, as (key, number); 0 is nil."""
+    for key, answer, own in _reads(op):
+        held = [None, *(value for _, value in versions.get(key, ()))]
+        if not own:
+            yield [(key, at) for at, value in enumerate(held) if value == answer]
+        elif isinstance(answer, tuple):  # Its own elements follow the newest version.
+            yield [(key, len(held) - 1)] if (answer[: -len(own)] or None) == held[-1] else []
+
+
+def _sees_own_writes(history: History) -> bool:
+    for op in history.ops:
+        for key, answer, own in _reads(op):
+            if own and isinstance(_installed(op, {})[key], tuple):
+                if not isinstance(answer, tuple) or answer[-len(own) :] != own:
+                    return False
+            elif own and answer != own[-1]:
                 return False
-        sources = {makers[key][at - 1].index for key, at in versions.items() if at}
-        if sessions:
-            sources |= {o.index for o in order if o.process == op.process and o.index < op.index}
-        if not sources <= {other.index for other in order[:place]}:
-            return False
-        known[op.index] = sources.union(*(known[other] for other in sources if transitively))
-        for key, at in versions.items():
-            if any(later.index in known[op.index] for later in makers.get(key, [])[at:]):
-                return False
-    return _explains_itself(order)
+    return True
+
+
+def _reads(op: Op) -> Iterator[tuple[str, Value, tuple[Scalar, ...]]]:
+    """Yield each answered read as its key, its answer, and the earlier own writes of that key."""
+    assert isinstance(op.call, Txn)
+    answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
+    own: dict[str, tuple[Scalar, ...]] = {}
+    for micro in op.call.micro:
+        match micro:
+            case Append(key=key, element=value) | Write(key=key, value=value):
+                own[key] = (*own.get(key, ()), value)
+            case _ if answers is not None:
+                yield micro.key, next(answers) or None, own.get(micro.key, ())
+            case _:
+                pass
 
 
 def _seen_outside(op: Op) -> Iterator[tuple[str, Value]]:
     """Yield what the transaction read of each key before it wrote it."""
-    assert isinstance(op.call, Txn)
-    answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
-    own: set[str] = set()
-    for micro in op.call.micro:
-        if not isinstance(micro, Read):
-            own.add(micro.key)
-        elif answers is not None:
-            answer = next(answers) or None
-            if micro.key not in own:
-                yield micro.key, answer
+    return ((key, answer) for key, answer, own in _reads(op) if not own)
 
 
 def _explains_itself(order: Iterable[Op]) -> bool:
