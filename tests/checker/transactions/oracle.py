@@ -72,8 +72,9 @@ def is_causal(history: History) -> bool | None:
         return None
     if any(_misses_nothing(ops, reads) for reads in product(*choices)):
         return True
-    writes = Counter(m for op in history.ops if isinstance(op.call, Txn) for m in op.call.micro)
-    seen = (Write(key, value) for op in ops for key, value in dict.fromkeys(_seen_outside(op)))
+    micro = (m for op in history.ops if isinstance(op.call, Txn) for m in op.call.micro)
+    writes = Counter[tuple[str, Value]]((m.key, m.value) for m in micro if isinstance(m, Write))
+    seen = (read for op in ops for read in dict.fromkeys(_seen_outside(op)))
     sound = (sum(writer != _NOBODY for _, _, writer in each) for each in choices)
     return None if any(writes[w] > count for w, count in zip(seen, sound, strict=True)) else False
 

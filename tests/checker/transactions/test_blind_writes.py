@@ -157,3 +157,18 @@ def test_of_repeated_values_one_way_to_tell_them_apart_is_enough(second: int, ho
         3: read x -> 2           [10, 11]"""
     verdict = check(parse_history(text), workload="wr", models=["strict-serializable"])
     assert isinstance(verdict, Valid if holds else Invalid)
+
+
+@pytest.mark.parametrize(
+    ("workload", "one", "other", "anomaly"),
+    [
+        ("wr", "write x 1; read x } -> 2", "write x 2; read x } -> 1", "G1c"),
+        ("wr", "write x 1; read x; write x 2 } -> 2", "read x } -> 2", "future-read"),
+        ("append", "append x 1; append x 2 }", "append x 3; read x } -> [1]", "G1b"),
+    ],
+)
+def test_a_read_after_an_own_write_can_break_read_committed(
+    workload: str, one: str, other: str, anomaly: str
+) -> None:
+    text = f"0: txn {{ {one} [0, 9]\n1: txn {{ {other} [0, 9]"
+    assert anomaly in [found.kind for found in broken(text, "read-committed", workload).anomalies]
