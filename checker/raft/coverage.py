@@ -76,17 +76,22 @@ def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) 
 
     Cost: O(n) in the number of events, each change O(number of nodes).
     """
+    return frozenset(state for _, state in states_over_time(traces, events))
+
+
+def states_over_time(
+    traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
+) -> Iterator[tuple[int, int]]:
+    """Yield the states of ``visited`` in order, each as (its start in nanoseconds, the state)."""
     cluster = _Cluster(sorted(traces))
-    states: set[int] = set()
-    now: int | None = None
+    now = -1
     for time, node, event in _merged(traces, events):
         if time != now:
             # All events of one instant are one step: the states between them lasted no time.
-            states.add(cluster.state())
+            yield now, cluster.state()
             now = time
         cluster.take(node, event)
-    states.add(cluster.state())
-    return frozenset(states)
+    yield now, cluster.state()
 
 
 def _merged(

@@ -28,8 +28,15 @@ def run(
     options: dict[str, Any],
     *,
     repeat: Annotated[
-        int, typer.Option(help="Number of runs to make, with consecutive seeds.")
+        int, typer.Option(help="Number of runs to make, each with another seed.")
     ] = 1,
+    explore: Annotated[
+        str,
+        typer.Option(
+            help="Strategy that chooses the seeds of repeated runs: random (consecutive seeds);"
+            " coverage (prefers faults that are untried, or led to rare states)."
+        ),
+    ] = "random",
     stop_on_violation: Annotated[
         bool,
         typer.Option("--stop-on-violation", help="Stop the run at the first certain violation."),
@@ -59,6 +66,7 @@ def run(
         store,
         tuple(sys.argv[1:]),
         repeat=repeat,
+        explore=explore,
         stop_on_violation=stop_on_violation,
         quiet=quiet,
         as_json=json,

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from msgspec.structs import replace
 from rich.console import Console
 
 from hearsay.checker.base import Budget
@@ -23,6 +22,7 @@ from hearsay.harness.cli.running.progress import StatusLine
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.driver.planning import live_options, plan_faults
 from hearsay.harness.exit_codes import ExitCode, worst
+from hearsay.harness.exploration.live_explorers import LiveExplorer, live_explorer
 from hearsay.harness.judging.analysis import analyze
 from hearsay.harness.live.run import run_live
 from hearsay.harness.run.options import RunOptions
@@ -43,14 +43,16 @@ def make_runs(
     arguments: tuple[str, ...],
     *,
     repeat: int = 1,
+    explore: str = "random",
     stop_on_violation: bool = False,
     quiet: bool = False,
     as_json: bool = False,
     open_report: bool = False,
 ) -> ExitCode:
-    """Make ``repeat`` runs with consecutive seeds, and return the worst exit code of all.
+    """Make ``repeat`` runs, and return the worst exit code of all.
 
     Args:
+        explore: The name of the explorer that chooses their seeds.
         quiet: Whether to print only results.
         as_json: Whether to print the results as JSON, and everything else to standard error.
         open_report: Whether to open the last report in a browser.
@@ -63,11 +65,12 @@ def make_runs(
         return list_bugs(console)
     given = read_options(typed)
     first = live_options(given.pop("seed", fresh_seed()), given)
+    explorer = live_explorer(explore, first)
     codes: list[ExitCode] = []
     report: Path | None = None
     try:
-        for number in range(repeat):
-            config = replace(first, seed=first.seed + number)
+        for _ in range(repeat):
+            config = explorer.next_run()
             made = run_one(
                 config,
                 plan_faults(config),
@@ -76,6 +79,7 @@ def make_runs(
                 console,
                 stop_on_violation=stop_on_violation,
                 quiet=quiet,
+                explorer=explorer,
             )
             codes.append(made.code)
             report = made.run.report
@@ -111,10 +115,11 @@ def run_one(
     *,
     stop_on_violation: bool = False,
     quiet: bool = False,
+    explorer: LiveExplorer | None = None,
 ) -> MadeRun:
     """Make and judge one live run with the faults of ``schedule``.
 
-    If ``quiet``, print only the result.
+    If ``quiet``, print only the result.  The ``explorer`` learns from the run.
     """
     system, config = prepare(config, schedule)
     clock, meanwhile = RunClock(), Terminal(quiet=True) if quiet else console
@@ -139,6 +144,8 @@ def run_one(
         is_doubtful = isinstance(analysis.verdict, Inconclusive) and incomplete is None
         has_failed = isinstance(analysis.verdict, Invalid) or is_doubtful
         code = conclude(store, run, analysis, console)
+        if explorer is not None:
+            explorer.learn(analysis.traces, analysis.events, analysis.history.faults)
     except KeyboardInterrupt:
         if not run.verdict.exists():
             said = f"The run is stored, but not judged; to judge it: hearsay check {run.path}"

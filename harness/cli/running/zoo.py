@@ -29,7 +29,7 @@ from hearsay.harness.exploration.bug_hunt import (
     rows_of,
 )
 from hearsay.harness.exploration.directed import judged
-from hearsay.harness.exploration.explorers import RandomSearch, explorer_of
+from hearsay.harness.exploration.explorers import PrioritySearch, explorer_of
 from hearsay.harness.limits import not_a_bug
 from hearsay.harness.shrinking.regression import (
     read_regression,
@@ -79,7 +79,7 @@ class ZooOptions:
         for bug in self.bugs:
             if bug not in CATALOGUE and bug != CORRECT:
                 raise BadInput(not_a_bug(bug, CATALOGUE))
-        if explorer_of(self.explore) is not RandomSearch and self.live:
+        if explorer_of(self.explore) is PrioritySearch and self.live:
             raise BadInput(f"--explore: {self.explore} chooses only simulated runs; omit --live")
 
 
@@ -93,7 +93,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     console = Terminal(soft_wrap=False)
     bugs = chosen.bugs or (*CATALOGUE, CORRECT)
     if chosen.live:
-        live, code = hunt_live(bugs, chosen.hunts, store, console)
+        live, code = hunt_live(bugs, chosen.hunts, store, console, chosen.explore)
         if chosen.json is not None:
             _write(chosen.json, live)
         return code

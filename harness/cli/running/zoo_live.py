@@ -15,11 +15,11 @@ from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.exploration.bug_hunt import CORRECT, anomalies
 from hearsay.harness.exploration.live_bug_hunt import live_config, why_not_live
+from hearsay.harness.exploration.live_explorers import LiveExplorer, live_explorer
 from hearsay.harness.run.store import RunStore
 from hearsay.harness.run.verdict_file import read_verdicts
 from hearsay.histories.quantities import counted
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 RUN_SECONDS = 10.0
 
@@ -35,7 +35,7 @@ class LiveRow:
 
 
 def hunt_live(
-    bugs: Sequence[str], runs_max: int, store: Path, console: Console
+    bugs: Sequence[str], runs_max: int, store: Path, console: Console, explore: str = "random"
 ) -> tuple[list[LiveRow], ExitCode]:
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
@@ -44,7 +44,7 @@ def hunt_live(
     """
     rows: list[LiveRow] = []
     for bug in bugs:
-        rows.append(row := _hunted(bug, runs_max, store))
+        rows.append(row := _hunted(bug, runs_max, store, explore))
         console.print(f"{bug}: {_said(row)}", markup=False)
     console.print(_table(rows))
     correct = any(row.found for row in rows if row.bug == CORRECT)
@@ -58,25 +58,27 @@ def hunt_live(
     return rows, ExitCode.INVALID if correct or missed else ExitCode.VALID
 
 
-def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
+def _hunted(bug: str, runs_max: int, store: Path, explore: str) -> LiveRow:
     mutant = CATALOGUE.get(bug)
     why_not = None if mutant is None else why_not_live(mutant)
     if why_not is not None:
         return LiveRow(bug=bug, why_not=why_not)
-    for seed in range(runs_max):
-        found = _campaign(mutant, seed, store)
-        if found:
-            return LiveRow(bug=bug, runs=seed + 1, found=found)
+    return hunt_with(
+        live_explorer(explore, live_config(mutant, 0, RUN_SECONDS)), bug, runs_max, store
+    )
+
+
+def hunt_with(explorer: LiveExplorer, bug: str, runs_max: int, store: Path) -> LiveRow:
+    """Make the live runs that ``explorer`` chooses, at most ``runs_max``, until one fails."""
+    runs, arguments, quiet = RunStore(store), ("zoo", "--live"), Terminal(quiet=True)
+    for number in range(1, runs_max + 1):
+        config = explorer.next_run()
+        made = run_one(config, plan_faults(config), runs, arguments, quiet, explorer=explorer)
+        if made.is_cut_short:
+            raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
+        if found := anomalies(read_verdicts(made.run.verdict)):
+            return LiveRow(bug=bug, runs=number, found=found)
     return LiveRow(bug=bug, runs=runs_max)
-
-
-def _campaign(mutant: Mutant | None, seed: int, store: Path) -> tuple[str, ...]:
-    config = live_config(mutant, seed, RUN_SECONDS)
-    faults, arguments = plan_faults(config), ("zoo", "--live")
-    made = run_one(config, faults, RunStore(store), arguments, Terminal(quiet=True))
-    if made.is_cut_short:
-        raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
-    return anomalies(read_verdicts(made.run.verdict))
 
 
 def _said(row: LiveRow) -> str:

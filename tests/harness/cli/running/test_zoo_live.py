@@ -21,7 +21,7 @@ BUG = "stale-read"
 def hunted(store: Path, monkeypatch: pytest.MonkeyPatch, *, is_cut_short: bool) -> tuple[str, ...]:
     """Hunt a bug while another process makes runs in the same store; return what was found."""
 
-    def make(config: RunOptions, *_: Any) -> MadeRun:
+    def make(config: RunOptions, *_: Any, **__: Any) -> MadeRun:
         run = stored(store, config, INVALID)
         stored(store, RunOptions(seed=9), None)
         return MadeRun(run=run, code=ExitCode.INVALID, is_cut_short=is_cut_short)
