@@ -125,7 +125,7 @@ class Cluster:
 
     async def caught_up(self, node: NodeId, index: int) -> None:
         while await self.applied(node) < index:
-            pass  # The request itself takes long enough as a pause.
+            pass  # No sleep is needed: each request takes a round trip.
 
     def memory_mib(self, node: NodeId) -> float:
         status = Path(f"/proc/{self.started[node].pid}/status").read_text()

@@ -1,15 +1,16 @@
 """Measure how fast histories are checked: ``python -m benchmarks.linearizability [NAME ...]``.
 
-Each case of the first table builds a history in memory, as columns: clients call one after the
-other, and each operation takes effect at one random instant. Only the check is timed, with compiled
-kernels. A line shows CPU seconds (the best of some), operations per second, memory beyond that of
-the history, and the growth: the exponent by which the time grew from a tenth of the operations.
+Each case of the first table builds a history in memory, as columns: concurrent clients each make
+one call after another, and each operation takes effect at one random instant. Only the check is
+timed, with compiled kernels. A line shows CPU seconds (the best of several tries), operations per
+second, memory beyond that of the history, and the growth: the exponent k in time ~ operations^k,
+estimated from a history a tenth as long.
 
 The second table has registers with repeated values, crashed clients or wrong answers, and the third
-one (``--objects``) all objects that Porcupine has a model of, too. ``check`` judges them, as users
-do, from columns in memory, as the reader of large files makes them. There are two times: one until
-the verdict, and one that includes the explanation of a violation, because Porcupine explains
-nothing. ``--files MODEL FILE ...`` measures recorded histories in the same way.
+one (``--objects``) every kind of object for which Porcupine also has a model. The public function
+``check`` judges them from columns in memory, the form in which large files are read. Two times are
+shown: one until the verdict, and one that includes the explanation of a violation, because
+Porcupine explains nothing. ``--files MODEL FILE ...`` measures recorded histories in the same way.
 
 ``--porcupine`` needs Go. It lets https://github.com/anishathalye/porcupine judge each of these
 histories, too, by the same model, from its operations in memory to the verdict, on one core
@@ -112,7 +113,7 @@ _SHORT_S: Final = 0.02
 class Prepared:
     """A history in memory and how to judge it.
 
-    ``history`` is given with its model if Porcupine can judge it, too.
+    ``history`` and ``model`` are set only if Porcupine can judge the history, too.
     """
 
     judge: Judge
@@ -139,7 +140,7 @@ class Cost(Struct, frozen=True):
 
 
 def in_columns(history: History) -> History:
-    """Return the same history as the reader of large files leaves it, in columns."""
+    """Convert ``history`` to columns, by writing a journal and reading it as a large file."""
     with TemporaryDirectory() as directory:
         path = Path(directory) / "journal.jsonl"
         write_journal(path, history.ops)
@@ -165,7 +166,7 @@ def _recorded(path: Path, model: str, limit: float) -> Prepare:
 
 
 def _prepared(history: History, model: str, limit: float, wrong: type | None) -> Prepared:
-    """Prepare a history whose judge returns ``None`` if the verdict has the type ``wrong``."""
+    """Prepare the check of ``history``; it returns ``None`` for a verdict of the type ``wrong``."""
     history = in_columns(history)
 
     def judge() -> Verdict | None:
@@ -227,8 +228,8 @@ def measure(
     Args:
         prepare: Makes the history.
         ops: Its number of operations.
-        program: Porcupine's program, to be asked in turn with us.
-        limit: Its CPU seconds.
+        program: Porcupine's executable; its checks alternate with ours.
+        limit: Porcupine's time limit, in CPU seconds.
 
     Raises:
         RuntimeError: The history was not found correct, or the process died.
@@ -286,7 +287,7 @@ def _timed(judge: Judge) -> tuple[float, object]:
 
 
 def _is_repeated(turn: int, seconds: float) -> bool:
-    """Return whether to measure a check again that took so long, after this many turns."""
+    """Return whether a check that took ``seconds`` is short enough for repetition ``turn``."""
     return seconds < (_LONG_S if turn < _REPEATS else _SHORT_S)
 
 

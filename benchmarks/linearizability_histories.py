@@ -37,7 +37,7 @@ class Run:
 
     @classmethod
     def of(cls, ops: int, rng: np.random.Generator, keys: int = 1) -> Run:
-        """Make the intervals of clients that each pause a little, call for some time, and so on."""
+        """Draw the times of ``ops`` operations; each client alternates between pauses and calls."""
         each = -(-ops // CLIENTS)
         pauses = rng.integers(1, 50, (CLIENTS, each))
         lasts = rng.integers(1, 500, (CLIENTS, each))
@@ -81,7 +81,7 @@ class Run:
         )
 
     def number(self, value: Value) -> int:
-        """Number a value that is new to the history."""
+        """Add ``value`` to the history's table of values, and return its index."""
         self.values.append(value)
         return len(self.values) - 1
 
@@ -211,7 +211,8 @@ def lists(ops: int, keys: int) -> Run:
 def list_lengths(ops: int) -> tuple[Run, Int64s]:
     """Make appends and reads of one list, and keep only the length of each list that was read.
 
-    The second array has these lengths in the form of ``lists.places``.
+    The returned array is like that of ``lists.places``: the length for a read, and the position of
+    the element for an append.
     """
     rng = np.random.default_rng(7)
     run = Run.of(ops, rng)

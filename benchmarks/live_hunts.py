@@ -1,4 +1,4 @@
-"""Compare blind and learned faults in live clusters: ``python -m benchmarks.live_hunts [BUG ...]``.
+"""Compare random and coverage-guided live hunts: ``python -m benchmarks.live_hunts [BUG ...]``.
 
 A hunt makes live runs with one bug and all kinds of faults, until a run fails.  Both explorers hunt
 at the same time and begin with the same seed, so that they share the machine's load and their luck

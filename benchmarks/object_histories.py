@@ -159,7 +159,7 @@ def simulated(case: Case, rng: random.Random) -> History:
 
 
 class _Interval(NamedTuple):
-    """When an operation took effect, or ``FOREVER``; its number, its client, start and end."""
+    """The timing of one operation; ``effect`` is when it took effect, ``FOREVER`` if never."""
 
     effect: int
     number: int

@@ -33,7 +33,7 @@ FULL: Final = 20
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """What a call may depend on: its client, its number, and how many values there are."""
+    """The inputs for drawing one call; ``values`` is the number of distinct values to write."""
 
     rng: random.Random
     client: int

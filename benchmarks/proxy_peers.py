@@ -22,7 +22,7 @@ Address = tuple[str, int]
 
 ECHO: Final = b"e"
 SWALLOW: Final = b"s"
-"""The first byte that a client sends: it asks for an echo, or only for an acknowledgement."""
+"""A client's first byte: ``ECHO`` asks for its data back, ``SWALLOW`` for an acknowledgement."""
 PIECE: Final = 1 << 20
 DEADLINE_S: Final = 120.0
 _HOST: Final = "127.0.0.1"

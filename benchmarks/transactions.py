@@ -148,7 +148,7 @@ def _seen_concurrently(  # noqa: PLR0917  One parameter for each column.
     txns = len(offset) - 1
     chance = np.random.default_rng(seed)
     point = np.arange(txns) * 1000 + CONCURRENCY * 400
-    # A process is free well before its next transaction, which comes CONCURRENCY later.
+    # A process makes every CONCURRENCY-th transaction; this spread keeps those from overlapping.
     spread = CONCURRENCY * 400
     columns = TxnColumns(
         index=np.arange(txns),
@@ -310,7 +310,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
 
 
 def recorded(manifest: Path) -> Iterator[Measured]:
-    """Measure how long the recorded histories of databases take on average, once they are read.
+    """Measure the mean time to check recorded histories of databases; parsing is not timed.
 
     The manifest lists files, the arguments with which ``hearsay check`` judges each, and verdicts.
     Only the register histories in the folder ``isolation`` are used.

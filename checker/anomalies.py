@@ -180,14 +180,17 @@ class Headline:
 def headline_of(anomaly: Anomaly) -> Headline:
     """Return the headline of ``anomaly``, as the terminal, files and pages all show it."""
     said = anomaly.headline or anomaly.explanation
-    if said.partition(" ")[0].isalpha():  # "process", but not the name "n0".
+    if said.partition(" ")[0].isalpha():  # Capitalize "process", but not a name such as "n0".
         said = said[:1].upper() + said[1:]
     kind = anomaly.kind
     return Headline(said, f"breaks: {kind}" if kind in _REPLICATION else _LABELS.get(kind, kind))
 
 
 def rule_broken_by(kind: str) -> str:
-    """Return the rule as a sentence without its capital and full stop; "" for an unknown kind."""
+    """Return the rule that anomalies of this ``kind`` break, or "" for an unknown kind.
+
+    The rule is a sentence without an initial capital or a full stop.
+    """
     for suffix, addition in _VARIANTS.items():
         if kind.endswith(suffix) and (base := kind.removesuffix(suffix)) in _RULES:
             return _RULES[base] + addition

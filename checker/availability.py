@@ -34,10 +34,10 @@ LEAVES_THE_REST: Final = frozenset({"isolate"}) | (
     kinds_that(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS | Effect.PAUSES_PROCESS)
     - kinds_that(Effect.FORGETS)
 )
-"""Faults that take away the nodes they hit and leave the others undisturbed."""
+"""Faults that make the nodes they hit unavailable and leave the others undisturbed."""
 LEAVES_EVERYBODY: Final = frozenset({"shun"})
-"""Faults that take away no node: gossip reaches the nodes whose link to the leader is cut.  But the
-leader must still hear a majority by itself."""
+"""Faults that leave every node available: gossip reaches those whose link to the leader is cut.
+The leader must still have direct links to a majority."""
 HANDS_OVER: Final = kinds_that(Effect.HANDS_OVER)
 """Faults that replace a leader although nothing is wrong with it."""
 LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
@@ -50,7 +50,8 @@ DOING_MAX: Final = 10_000_000_000
 begun to act up to this many nanoseconds earlier."""
 
 WAITS_MIN: Final = 5
-"""Judge at least this many time-outs: if random, they will not all be within 1 % of each other."""
+"""The fewest election time-outs needed to judge whether they are random.  This many random ones are
+very unlikely to be within 1 % of each other."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,8 +128,8 @@ def check_availability(
 class _Span:
     """A period [since, until) in which the set of active faults stays the same.
 
-    ``away`` holds the nodes that faults have taken out; ``calm`` tells whether anything is expected
-    of the other nodes; ``transfers`` tells whether a fault may replace the leader.
+    ``away`` holds the nodes that are unavailable; ``calm`` tells whether the other nodes are
+    expected to keep serving; ``transfers`` tells whether a fault may replace the leader.
     """
 
     since: int
@@ -150,7 +151,10 @@ class _Peace:
         self.transfers = any(span.transfers for span in self.spans)
 
     def over(self, since: float, until: float) -> list[_Span] | None:
-        """Return the spans of [since, until], or ``None`` if nothing is expected in some of it."""
+        """Return the spans that overlap [since, until].
+
+        Return ``None`` if one of them is not ``calm``, or if the interval extends beyond the run.
+        """
         if since < 0 or until > self.end:
             return None
         first = bisect_right(self._starts, since) - 1
@@ -181,7 +185,7 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
         away = frozenset(dead).union(*taken)
         shunned = [fault.nodes for fault in held.values() if fault.kind in LEAVES_EVERYBODY]
         heard = nodes.difference(away, *shunned)
-        # Several such faults may have cut links of several leaders.
+        # Expect nothing under several "shun" faults: they may have cut links of several leaders.
         led = not shunned or (len(shunned) == 1 and 2 * len(heard) > len(nodes))
         calm = not scarred and led and kinds <= LEAVES_THE_REST | LEAVES_EVERYBODY | HANDS_OVER
         return _Span(since, until, away, calm, bool(kinds & HANDS_OVER))
@@ -209,7 +213,7 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
 
 
 def _kind(fault: FaultBegan) -> str:
-    """Return the kind of ``fault``, marked if an "isolate" slows links instead of cutting them."""
+    """Return the kind of ``fault``; add ", but not cut" to an "isolate" that only impairs links."""
     # The detail reads "how the nodes were chosen; slow 50 ms: n0 <-> n1", or names links only.
     links = fault.detail.rpartition("; ")[2]
     is_else = fault.kind == "isolate" and ": " in links
@@ -342,7 +346,7 @@ def _needless(
     """Yield undisturbed leaders that were replaced (rule 2)."""
     for led in leaderships:
         if peace.transfers:
-            return  # The journal notes a transfer once it is over: any leader may be asked to go.
+            return  # Transfers are journaled only afterwards, so any step-down may be due to one.
         if led.ended and led.node in peace.undisturbed(led.until - patience.elect, led.until):
             begun = [
                 (point.value, point.at, node)

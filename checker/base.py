@@ -101,11 +101,14 @@ class ElementModel(Protocol):
     """
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return what the operation provides for others, such as ("added", 3)."""
+        """Return the effects of the operation that others may depend on, such as ("added", 3)."""
         ...
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return what the operation needs; it is judged with all operations that offer this."""
+        """Return the effects that the operation depends on, in the form that ``offers`` uses.
+
+        The operation must be judged together with all operations that offer these effects.
+        """
         ...
 
 

@@ -13,7 +13,7 @@ Item = TypeVar("Item")
 Value = TypeVar("Value")
 
 SUBSETS_MAX: Final = 8
-"""Parts are tried alone while there are at most this many: small ones hardly ever fail alone."""
+"""``ddmin`` tests each chunk alone only up to this many chunks: small ones rarely fail alone."""
 
 
 def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> tuple[Item, ...]:

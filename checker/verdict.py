@@ -93,7 +93,7 @@ class Observations:
 
     @property
     def left_out_in_words(self) -> str:
-        """Return "left out: 3 reads without an answer"; "" if nothing was left out."""
+        """Describe ``left_out``, as in "left out: 3 reads without an answer"; "" if it is empty."""
         reasons = ", ".join(f"{count:,} {reason}" for reason, count in self.left_out if count)
         return f"left out: {reasons}" if reasons else ""
 

@@ -27,7 +27,7 @@ from hearsay.histories.op import Nanos, Op, ProcessId
 
 CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
 INITIAL: Final = {"semaphore": 2}
-"""The initial value of the corpus's objects, by model; all others begin empty."""
+"""Initial values for the objects in the sample histories, by model; other objects begin empty."""
 
 SKEWED: Final = 20_000
 """The number of transactions in ``_write_skews``; smaller histories do not use the kernels."""

@@ -138,7 +138,7 @@ def _single(key: str, value: Value) -> Scalar:
 
 
 def _versioned(key: str, value: Value) -> tuple[Scalar, int]:
-    """Return a value and its version, which is 1 unless the value is a pair with its version."""
+    """Split an initial ``[value, version]`` pair; a plain value gets version 1."""
     match value:
         case (held, int() as version) if 0 < version <= _VERSIONS_MAX:
             return held, version
@@ -224,7 +224,7 @@ def _parts(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
 
 @dataclass(slots=True)
 class _Sum:
-    """The sum of a counter's increments: of those that have begun, and of those that have ended."""
+    """Two sums of a counter's increments: those invoked so far, and those completed so far."""
 
     begun: int = 0
     ended: int = 0

@@ -1,8 +1,8 @@
 """The calls that clients make, and their outcomes.
 
-Workloads choose calls, models judge them and reports print them, all in this vocabulary.  It is
-closed on purpose: a new call is a new class here, and ``assert_never`` lets the type checker find
-every place that must handle it.
+Workloads choose calls, models judge them and reports print them, all in this vocabulary.  The set
+of calls is deliberately not extensible from outside: a new call is a new class here, and
+``assert_never`` lets the type checker find every place that must handle it.
 """
 
 from __future__ import annotations
@@ -62,7 +62,10 @@ class Append(Struct, frozen=True, gc=False, tag_field="f", tag="append"):
 
 
 class Add(Struct, frozen=True, gc=False, tag_field="f", tag="add"):
-    """A call that adds ``element`` to the set at ``key``.  A ``Read`` returns all, in any order."""
+    """A call that adds ``element`` to the set at ``key``.
+
+    A ``Read`` returns all elements, in any order.
+    """
 
     key: str
     element: Scalar

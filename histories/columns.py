@@ -213,12 +213,12 @@ _ANSWERS: Final[tuple[tuple[Value, ...], ...]] = ((), *((v,) for v in NOTHING), 
 
 @cache
 def _observes_by() -> Bools:
-    """Return whether each function observes with each kind of answer, shape (functions, kinds)."""
+    """Return which pairs of function (row) and ``_ANSWERS`` entry (column) are observations."""
     return np.array([[observes(call, Ok(a)) for a in _ANSWERS] for call in SAMPLES])
 
 
 def _numbers_of(value: Value, values: tuple[Value, ...]) -> list[int]:
-    """Return the index of ``value`` in ``values``, as a list that is empty if it is not there.
+    """Return ``[index]`` if ``value`` is in ``values``, else ``[]``.
 
     The type must be the same: 0 is not False.
     """

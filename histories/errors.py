@@ -1,4 +1,4 @@
-"""The errors of this package.  Every message is one line and says whose fault it is."""
+"""The errors of this package.  Every message is one line."""
 
 from __future__ import annotations
 

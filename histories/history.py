@@ -115,7 +115,7 @@ class History:
         return {key: replace(self, ops=tuple(ops)) for key, ops in parts.items()}
 
     def first_of_each_function(self) -> tuple[Op, ...]:
-        """Return the first operation of each kind, as ``functions_of`` tells them apart.
+        """Return the first operation for each distinct result of ``functions_of``.
 
         Cost: O(n).
         """

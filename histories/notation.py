@@ -59,7 +59,7 @@ from hearsay.histories.op import FOREVER, SECOND, Nanos, Op, ProcessId, changed
 from hearsay.histories.values import same
 
 Clock: TypeAlias = Callable[[Nanos], str]
-"""A function that prints a moment."""
+"""A function that formats a time as text."""
 
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
@@ -165,7 +165,7 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
 
 
 def clock_for(ops: Iterable[Op]) -> Clock:
-    """Return the shortest clock that prints different times of these operations differently.
+    """Return the shortest time format that keeps the times of these operations distinct.
 
     It prints seconds with 3, 6 or 9 decimals.  If all times are too small to be real, it
     prints them as numbers of events, because then they only give an order.

@@ -63,7 +63,7 @@ def changed(op: Op, **fields: Any) -> Op:
 
 
 def first_of_each_function(ops: Iterable[Op]) -> tuple[Op, ...]:
-    """Return the first operation of each kind, as ``functions_of`` tells them apart."""
+    """Return the first operation for each distinct result of ``functions_of``."""
     firsts: dict[tuple[str, ...], Op] = {}
     shapes: set[Hashable] = set()
     for op in ops:

@@ -18,7 +18,7 @@ class ImpossibleShape(NemesisError, ValueError):
 
 
 class NobodyToHit(NemesisError):
-    """All targets of a fault are out of action already, or a majority needs them."""
+    """A fault can hit no node: its targets are out of action, or no majority would be left."""
 
 
 class UnsupportedFault(NemesisError):

@@ -1,7 +1,7 @@
 """The kinds of faults that users can ask for by name, and what each stands for.
 
-A kind is a package of variants: single faults, or series of them.  The variant aimed at the leader
-comes first.  Every fault in a package can also be asked for by its own name.
+A kind has a list of variants, each a single fault or a series of faults. The variant aimed at the
+leader comes first. Every fault of a kind can also be asked for by its own name.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ from hearsay.system_under_test.control import (
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 DRIFT_PPM: Final = 4_000
-"""Leases allow for clocks that run fast or slow by this many millionths."""
+"""The clock drift to inject, in parts per million; it is within what leases tolerate."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

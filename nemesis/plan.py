@@ -148,7 +148,7 @@ def _whole(time_ns: int) -> int:
 
 
 def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator[Variant]:
-    """Yield variants of all decks forever; in each round every deck has one turn."""
+    """Yield variants forever: in each round one from every kind's iterator, in random order."""
     while True:
         for deck in rng.sample(decks, len(decks)):
             yield next(deck)

@@ -172,6 +172,6 @@ def _nanoseconds(value: object) -> float | None:
 
 
 def _wrong(text: str, field: Field, problem: str) -> MalformedSchedule:
-    """Return the error for ``problem``, with the line and the last name of ``field``, if any."""
+    """Return the error for ``problem``, naming the line and the last key of the path ``field``."""
     name = f"{field[-1]}: " if field[-1] else ""
     return MalformedSchedule(f"{line_of(text, field)}: {name}{problem}")

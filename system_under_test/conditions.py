@@ -280,7 +280,7 @@ class Fate(NamedTuple):
         lost: It never arrives.
         copies: How many times it arrives.
         late_ns: How long it is delayed.
-        how: The effect of a ``Meddled``, for the record; ``None`` if none hits it.
+        how: What a ``Meddled`` condition did to it; ``None`` if no such condition hit it.
         status: The gRPC status code with which it fails; 0 if it does not.
     """
 

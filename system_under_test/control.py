@@ -94,7 +94,7 @@ class Pausable(Protocol):
     async def resume(self, node: NodeId) -> bool | None:
         """Let a paused process run again. Do nothing if it runs or is dead.
 
-        Return whether it was silent since ``pause``; ``None`` if nobody can tell.
+        Return whether the node really sent nothing while paused; ``None`` if nobody can tell.
         """
 
 
@@ -189,7 +189,7 @@ class Fillable(Protocol):
 
 @runtime_checkable
 class DiskFaulty(Fillable, Protocol):
-    """A system whose nodes' disks can also fail in all other ways."""
+    """A system whose nodes' disks can be not only full, but also slow, failing or lost."""
 
     async def impose_on_disk(self, node: NodeId, condition: DiskCondition) -> None: ...
 
@@ -228,7 +228,7 @@ class Damageable(Protocol):
 
 
 class Moment(Enum):
-    """A kind of effect of a node; its process can be made to crash right before such an effect."""
+    """A kind of crash point: a step of a node, such as a write, before which it can be killed."""
 
     ANY = "any"
     PERSIST = "persist"
@@ -240,7 +240,7 @@ class Moment(Enum):
 @runtime_checkable
 class Crashable(Protocol):
     async def crash_at(self, node: NodeId, moment: Moment, count: int) -> None:
-        """Make the process crash right before its ``count``-th such effect, counted from 1."""
+        """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time)."""
 
     async def let_live(self, node: NodeId) -> bool:
         """Cancel ``crash_at``. Return whether the process had already crashed."""

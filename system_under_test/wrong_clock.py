@@ -49,7 +49,10 @@ class WrongClock:
         return time
 
     def true_time(self, time: int, true: int) -> int:
-        """Return the true time at which the clock shows ``time``, or ``true`` (now) if later."""
+        """Return the true time at which the clock will show ``time``.
+
+        ``true`` is the current true time. It is returned if the clock has reached ``time`` already.
+        """
         if time <= self._shown:
             return true
         elapsed = time - self._offset
@@ -116,7 +119,7 @@ class WrongClock:
 
     def _set_rate(self) -> None:
         gained = sum(c.ppm for c in self._conditions if isinstance(c, Drifting))
-        # A tenth of the speed is left, however many drifts add up: the clock must not stop.
+        # Keep at least a tenth of the speed, however many drifts add up: the clock must not stop.
         self._rate_ppm = max(PPM // 10, PPM + self._drift_ppm + gained)
 
     def _rebase(self, true: int) -> None:

@@ -32,14 +32,14 @@ class Workload(Protocol):
         """Return how other tools write the histories of such a test."""
 
     def generator(self, rng: random.Random) -> Generator:
-        """Return the calls of the main phase, without end; all randomness comes from ``rng``.
+        """Return the endless generator of the main phase; all randomness comes from ``rng``.
 
-        They write no value twice to a key, so that a read reveals which write it saw.  If a
+        Its calls write no value twice to a key, so that a read reveals which write it saw.  If a
         workload repeats values, its module docstring says so.
         """
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        """Return the reads that every worker makes after all faults were healed.
+        """Return the generator of the final reads, which are made after all faults were healed.
 
         ``calls`` are the latest calls of the main phase, oldest first.
         """

@@ -27,7 +27,7 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def _last(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return one last echo for every worker."""
+    """Return the final generator: every worker makes one more echo."""
     del calls, keys_max
     return EachWorker(once(Txn("last", (Write("last", 1), Read("last")))))
 

@@ -36,7 +36,7 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def _look_again(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return reads of both cells of the latest keys, for every worker."""
+    """Return the generator of final reads: every worker reads both cells of the latest keys."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     return EachWorker(Sequence(tuple(Txn(key, _look(key)) for key in tuple(recent)[:keys_max])))
 

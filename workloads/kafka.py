@@ -81,7 +81,7 @@ def _call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def poll_all(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return polls of the latest logs from their beginning, for every worker."""
+    """Return the generator of final reads: every worker polls the latest logs from offset 0."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     polls = (Txn(key, (Poll(key, 0),)) for key in tuple(recent)[:keys_max])
     return EachWorker(Sequence(tuple(polls)))

@@ -92,7 +92,7 @@ class Promise(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConvergentOptions(MixOptions):
-    """The options of objects that in many systems only converge."""
+    """The options of objects that many systems keep only eventually consistent."""
 
     consistency: Promise = option(Promise.LINEARIZABLE, "consistency that reads must have")
 
@@ -193,7 +193,7 @@ def pick(distribution: KeyDistribution, count: int, number: int) -> int:
 
 
 def read_recent(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return reads of the latest keys of ``calls``, at most ``keys_max``, for every worker."""
+    """Return the generator of final reads: every worker reads the last ``keys_max`` keys used."""
     return EachWorker(Sequence(_recent(calls, keys_max)))
 
 
@@ -301,7 +301,7 @@ def _observed(completion: Completion, key: Key) -> Scalar:
             held = outcome.values[0]
             seen = replacement if held == expected else held
         case Put(version=version):
-            seen = version + 1  # If the put was too late, the version is at least that.
+            seen = version + 1  # A lower bound if the put named an outdated version.
         case Txn(micro=(Send(), *_)):
             seen = outcome.values[0]
         case _:

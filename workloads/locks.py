@@ -53,9 +53,9 @@ class Due(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LockCalls:
-    """The acquisitions of ``acquire``; a process that has a lock makes no call but its release.
+    """Takes acquisitions from the generator ``acquire``, and adds the releases.
 
-    ``hold`` is how long it keeps the lock.
+    A process keeps a lock for ``hold`` nanoseconds, and makes no other call before it releases it.
     """
 
     acquire: Generator
@@ -109,7 +109,7 @@ def _call(options: LockOptions, key: Key, process: ProcessId, number: int) -> Ca
 
 
 def _one_more(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the acquisition of a lock that nobody holds."""
+    """Return the final generator: one call that acquires a previously unused lock."""
     del calls, keys_max
     return Sequence((Acquire("final", "final"),))
 

@@ -56,7 +56,7 @@ def _snapshot(group: str, registers: int) -> Txn:
 
 
 def read_groups(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return reads of the latest groups that were read as a whole, for every worker."""
+    """Return the generator of final reads: every worker repeats the latest groups' snapshots."""
     whole = [c for c in calls if isinstance(c, Txn) and len(c.micro) > 1]
     latest = {call.key: call for call in reversed(whole)}
     return EachWorker(Sequence(tuple(latest.values())[:keys_max]))

@@ -68,7 +68,7 @@ def queue_call(options: QueueOptions, key: Key, process: ProcessId, number: int)
 
 
 def drained(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the dequeues that empty the latest queues."""
+    """Return the final generator, which empties the last ``keys_max`` queues used."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     return Drain(tuple(recent)[:keys_max])
 

@@ -50,7 +50,7 @@ class TotalQueueOptions(QueueOptions):
 
 
 def _drain_all(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the dequeues that empty all queues, since an element that is left would seem lost."""
+    """Return the final generator, which empties all queues: an element left in would seem lost."""
     del keys_max
     count = max((int(call.key[1:]) + 1 for call in calls), default=0)
     return Drain(tuple(f"k{number}" for number in range(count)))

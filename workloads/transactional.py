@@ -161,7 +161,7 @@ def txn_calls(options: TxnOptions, write: MakeWrite, draws: Draws) -> TxnCalls:
 
 
 def read_written(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return reads of the latest ``keys_max`` keys that ``calls`` wrote, for every worker."""
+    """Return the generator of final reads: every worker reads the latest keys written."""
     written = dict.fromkeys(
         step.key
         for call in reversed(tuple(calls))

@@ -1,8 +1,9 @@
 """Compare gossip-Raft with PySyncObj and etcd: ``python -m benchmarks.cluster --help``.
 
-Each system has three nodes on loopback and takes small writes in a closed loop. All systems are up
-during the whole run and take turns in short rounds, so that other load on the machine affects them
-alike; a waiting system costs next to nothing. The figures of a cell are over all its rounds.
+Each system has three nodes on loopback and takes small writes in a closed loop: each writer sends
+its next write when the last is answered. All systems are up during the whole run and take turns in
+short rounds, so that other load on the machine affects them alike; a waiting system costs next to
+nothing. The figures of a cell are over all its rounds.
 """
 
 from __future__ import annotations
@@ -151,7 +152,7 @@ def _cell(system: str, outstanding: int, rounds: Sequence[Round]) -> Cell:
 
 
 def _where(ours: HearsayCluster, outstanding: int, spent: dict[str, int]) -> WhereTimeGoes:
-    """Find out where the time went in our newest round."""
+    """Return the latency by stage and the CPU time per write of gossip-Raft's latest round."""
     traces = {node: home / "trace.jsonl" for node, home in ours.directories.items()}
     leader = traces.pop(ours.leader)
     return WhereTimeGoes(

@@ -1,4 +1,4 @@
-"""Debian's etcd-server to measure: three members, written to through one gRPC connection."""
+"""An etcd cluster to measure (Debian's etcd-server): three members, one gRPC connection."""
 
 from __future__ import annotations
 

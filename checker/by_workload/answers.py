@@ -27,14 +27,17 @@ class Tally:
     left_out: Counter[str] = field(default_factory=Counter)
 
     def compare(self, count: int) -> None:
-        """Count answers that are compared with each other: a single one shows nothing."""
+        """Count a group of ``count`` answers as used, or as left out if it has only one.
+
+        The answers of a group are checked against each other, so a single one proves nothing.
+        """
         if count == 1:
             self.left_out["answers without another to compare"] += 1
         else:
             self.used += count
 
     def observed(self, history: History) -> Observations:
-        """Return the counts; if nothing was counted, say what the history has instead."""
+        """Return the counts; if all are zero, add why the calls of ``history`` observed nothing."""
         left_out = tuple((reason, count) for reason, count in self.left_out.items() if count)
         if not self.used and not left_out:
             left_out = calls_that_saw_nothing(history)

@@ -64,8 +64,10 @@ class _Order:
     """The operations that take part in the check, numbered from 0, and their causal order.
 
     Attributes:
-        ops, process, place, before: For each operation: itself, the number of its process, how many
-            operations of that process came before it, and the last of these.
+        ops: The operations.
+        process: For each operation, the number of its process.
+        place: For each operation, its position among those of its process, from 0.
+        before: For each operation, the previous one of its process, or ``_NOBODY``.
         processes: The number of each process.
         latest: The last operation of each process.
         writer: The write of each value to each key.
@@ -84,7 +86,10 @@ class _Order:
     numbers: dict[tuple[int, int], int] = field(default_factory=dict)
 
     def take(self, op: Op) -> Op | None:
-        """Add ``op`` if it counts.  Return it if it writes a value that was written before."""
+        """Add ``op`` if it is an answered read, or a write that did not fail.
+
+        Return ``op`` if its value was already written to the same key, otherwise ``None``.
+        """
         match op.call:
             case Read() if isinstance(op.outcome, Ok):
                 self._append(op)

@@ -24,7 +24,11 @@ _SERIALIZABLE: Final = TransactionChecker("append", models=("serializable",))
 
 @dataclass(slots=True)
 class _Key:
-    """The inserts that found nothing for a key, and how many transactions came too late."""
+    """The results of the transactions that read the same cells.
+
+    ``winners`` found the cells empty and inserted.  ``losers`` counts those that found something,
+    and refused inserts.
+    """
 
     winners: list[Op] = field(default_factory=list)
     losers: int = 0
@@ -32,10 +36,11 @@ class _Key:
 
 @dataclass(frozen=True, slots=True)
 class InsertChecker:
-    """Check that only one of the transactions that read the same cells found nothing and inserted.
+    """Check that at most one transaction found a key's cells empty and inserted into them.
 
-    A transaction inserts if it does more than read.  All transactions together, also those that
-    only read, must be serializable.  G2 violates that and nothing stricter, so reads may be stale.
+    A transaction counts as an insert if it does more than read.  The whole history, including
+    read-only transactions, must also be serializable.  Strict serializability is not required, so
+    reads may be stale.
     """
 
     name: str = "insert"

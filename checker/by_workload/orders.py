@@ -54,7 +54,7 @@ class LongForkChecker:
 
 
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
-    """Return two snapshots of the group that each miss a write of the other, if there are any.
+    """Return a long-fork anomaly if two snapshots each saw a write that the other missed.
 
     Sorted by size, each snapshot must contain the one before it; then all form a chain.
     """

@@ -147,7 +147,10 @@ def _broken_by_reads(
 def _broken_by_writes(
     reads: Iterable[tuple[Op, tuple[Hashable, ...]]], appends: Sequence[_Appended]
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
-    """Yield the violations that the read of any process shows; the misplaced append comes last."""
+    """Yield violations of monotonic writes and writes-follow-reads, with their evidence.
+
+    A read by any process can reveal them.  The evidence ends with the misplaced append.
+    """
     for reader, names in reads:
         places: Mapping[Hashable, int] = {name: at for at, name in enumerate(names)}
         for append in appends:

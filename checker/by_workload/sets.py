@@ -40,7 +40,7 @@ class _Element:
 
 @dataclass(frozen=True, slots=True)
 class SetChecker:
-    """Check that the last read of each set has all that was certainly added, and nothing else.
+    """Check that each set's last read has all acknowledged elements, and none that nobody added.
 
     The last read is the one that was answered last.  No other is looked at.  Only what was added
     before that read began can be lost.  A Hearsay run proves nothing about a set that its final
@@ -220,7 +220,11 @@ def _is_back(element: _Element) -> bool:
 
 
 def _may_lag(element: _Element, history: History) -> bool:
-    """Return whether a final read saw the element, perhaps at another node than the last read."""
+    """Return whether a lagging node could explain why the element is missing.
+
+    That is so if the last read that saw it is a final read, and is not known to have gone to the
+    same node as the last read that missed it.
+    """
     seen = element.last_seen
     if seen is None or not 0 < history.last_reads_from <= seen.invoked:
         return False

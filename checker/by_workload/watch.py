@@ -174,8 +174,8 @@ class _Log:
                 yield self._anomaly("duplicate-event", event.revisions.values(), text)
 
     def _writes(self, known: list[_Place]) -> Iterator[Anomaly]:
-        """Yield events that were written after another one ended, but have a smaller revision."""
-        first: tuple[Op, str] | None = None  # The first to end among later revisions.
+        """Yield events with a smaller revision than a write that ended before theirs began."""
+        first: tuple[Op, str] | None = None  # The earliest-ending write of a later revision.
         for revision, name in reversed(known):
             write = self._writer(name)
             if write is None:

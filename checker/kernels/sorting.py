@@ -23,10 +23,10 @@ _BLOCK: Final = 16
 
 @jit
 def ascending(numbers: Ints) -> Int64s:
-    """Return the positions of the numbers, ordered by number, then by position.
+    """Return the indices that sort the numbers, like a stable ``np.argsort``.
 
-    Cost: O(n log n), and O(n) if no number is far from its place, as only what overlaps is
-    merged.
+    Cost: O(n log n), and O(n) for nearly sorted input, as only the overlapping parts of two sorted
+    runs are merged.
     """
     count = numbers.size
     order = np.arange(count)

@@ -22,14 +22,14 @@ WINDOW: Final = "windowed search"
 NEAR_LINEAR: Final = "near-linear algorithm"
 
 SMALL_OPS_MAX: Final = 500
-"""The search in Python goes first for at most this many operations, as it may end before numba is
-even imported.  On longer histories, the compiled search is a hundred times as fast."""
+"""The search in Python is tried first on histories of up to this many operations, as it may end
+before numba is even imported.  On longer ones, the compiled search is a hundred times as fast."""
 
 TINY_OPS_MAX: Final = 20
 """Once numba is imported, the search in Python is faster only up to this many operations."""
 
 SMALL_STATES_MAX: Final = 20_000
-"""Every hard key is searched with this many configurations before any key gets more."""
+"""The budget of configurations for each hard key in the first of two rounds of searching."""
 
 EASY_STATES_MAX: Final = 2_000
 """The search in Python gives up after this many configurations.  Then the key is hard, and
@@ -70,7 +70,7 @@ def find(
 
 
 def refuter(ops: Sequence[Op], model: Model[State]) -> Refuter[State]:
-    """Return a judge for many parts of the same operations.  This imports numba."""
+    """Return a ``Refuter``, which checks subsets of ``ops`` for violations.  This imports numba."""
     from hearsay.checker.linearizability.search.compiled.search import Refuter  # noqa: PLC0415
 
     return Refuter(ops, model)

@@ -9,10 +9,10 @@ from hearsay.histories.notation import describe_value
 
 
 class Counter:
-    """A sum that increments change and reads answer.
+    """An integer counter with increments and reads.
 
     1. An increment adds to the sum, and returns the sum afterwards or nothing.
-    2. A read returns the sum.  It may return None instead of 0 where nobody has counted yet.
+    2. A read returns the sum.  It may return None instead of 0 (the key may be absent).
     """
 
     name = "counter"

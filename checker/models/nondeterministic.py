@@ -43,7 +43,7 @@ class Possibilities(Generic[State]):
     """A specification turned into a deterministic model, whose states are sets of states.
 
     An order of operations is legal exactly when some choice of states along it is, that is, when
-    the set of states that can be there is never empty (the subset construction of Rabin & Scott
+    the set of possible states is never empty (the subset construction of Rabin & Scott
     1959).
     """
 
@@ -77,8 +77,7 @@ class Possibilities(Generic[State]):
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         """Return whether the call leaves every set of states as it is.
 
-        That is known only of calls whose answer nobody saw: any other answer may rule states
-        out.
+        Only indeterminate calls qualify: even the answer of a read may remove states from the set.
         """
         observes = getattr(self._specification, "observes_only", None)
         return outcome is None and observes is not None and bool(observes(call, None))

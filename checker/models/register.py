@@ -64,7 +64,7 @@ class CasRegister:
                 raise ForeignCall(self.name, call)
 
     def installs(self, call: Call, outcome: Ok | None) -> Hashable | None:
-        """Return what a write, or a compare-and-set that may have succeeded, leaves there."""
+        """Return the value stored by a write, or by a compare-and-set that may have succeeded."""
         match call:
             case Read():
                 return None
@@ -76,7 +76,10 @@ class CasRegister:
                 raise ForeignCall(self.name, call)
 
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
-        """Return the value answered; for a compare-and-set without answer, the one expected."""
+        """Return the value that the register must hold for this call, or None if any value fits.
+
+        That is the value returned, or the expected value of an indeterminate compare-and-set.
+        """
         match call:
             case Read():
                 return None if outcome is None else identity(outcome.values[0])

@@ -105,7 +105,7 @@ def _elements(value: Hashable) -> tuple[Hashable, ...]:
 
 
 def _is_list(value: Hashable) -> bool:
-    """Return whether this is the identity of a tuple: that of a scalar begins with its type."""
+    """Return whether ``value``, a result of ``identity``, stands for a list and not a scalar."""
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 

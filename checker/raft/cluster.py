@@ -57,8 +57,8 @@ class Cluster:
         self.memberships = ReportedMemberships(findings)
         self._elections: dict[int, list[Election]] = {}
         self._votes: dict[int, dict[str, set[str]]] = {}
-        # What leaders committed: first by whether the leader's own disk held the entry by then,
-        # then by its term and the voters in force.
+        # The prefixes that leaders committed, indexed by whether the leader's own disk held the
+        # entry at that time, and then by (term, voters in force).
         self._decided: tuple[dict[tuple[int, tuple[str, ...]], list[TermPrefix]], ...] = ({}, {})
         self._durable: dict[int, dict[str, list[TermPrefix]]] = {}
         self._durable_terms: list[int] = []
@@ -69,7 +69,7 @@ class Cluster:
         self._terms: dict[int, Sighting] = {}
         self._begun: set[int] = set()
         self._foreign: dict[Prefix, None] = {}
-        """The entries that some node has appended, but not (yet) the leader of their term."""
+        """The entries that some node has appended, but that their term's leader has not (yet)."""
         self._images: dict[Prefix, tuple[int, Sighting]] = {}
         self._by_chain: dict[int, Prefix] = {EMPTY: self.root}
 
@@ -88,7 +88,7 @@ class Cluster:
     def elected(
         self, term: int, log: Prefix | None, voters: tuple[str, ...], here: Sighting
     ) -> None:
-        """Check a new leader against other leaders of its term and the promises of earlier terms.
+        """Check a new leader for election safety and leader completeness.
 
         ``log`` is what it held when elected, ``None`` if that is unknown.
         """
@@ -289,7 +289,7 @@ class Cluster:
                 )
 
     def _check_origins(self, findings: Violations) -> None:
-        """Check that terms begin with candidates, and entries with leaders."""
+        """Check that some node voted in each term, and that each entry came from its leader."""
         for term, here in self._terms.items():
             if term not in self._begun:
                 findings.report(

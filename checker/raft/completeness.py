@@ -1,4 +1,7 @@
-"""Check that later leaders hold what an earlier term promised: commits, or answers to clients."""
+"""Check leader completeness: later leaders must hold the entries that earlier terms promised.
+
+A *promise* is a log prefix that was committed, or whose last entry was acknowledged to a client.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from hearsay.checker.raft.prefix import Prefix, common, holds
 
 @dataclass(frozen=True, slots=True)
 class TermPrefix:
-    """A log prefix in a term: promised by that term, or the log of its leader."""
+    """A log prefix and a term: either a promise made in that term, or its leader's initial log."""
 
     term: int
     prefix: Prefix
@@ -34,10 +37,10 @@ class Gap:
 class Completeness:
     """Compares every promise with every election of a later term, in any order of arrival.
 
-    1. ``joins[k]`` is the longest promise of the first k + 1 promising terms: a log that holds it
-       holds them all, unless promises branched.
+    1. ``joins[k]`` is the longest promise of the first k + 1 terms that made any.  A log that
+       contains it contains all their promises, unless these diverge.
     2. ``meets[k]`` is the common prefix of the logs of all leaders from the k-th election term on:
-       what it holds, they all hold.
+       if it contains a promise, so do all these logs.
 
     Cost: O(log n) per promise and per election on a run that keeps the rule.
     """
@@ -53,7 +56,7 @@ class Completeness:
         self._meets: list[Prefix] = []
 
     def promised(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
-        """Record that all leaders of later terms must hold ``prefix``; return one that does not."""
+        """Record that leaders after ``term`` must hold ``prefix``; return a violation, if any."""
         records = self._promises.setdefault(term, [])
         record = TermPrefix(term, prefix, sighting)
         if not add_longest(records, record):

@@ -185,7 +185,7 @@ class _Cluster:
                 _, ended = self._faults.pop(event.fault, (0, ()))
                 for node in self._named(ended):
                     node.fault = 0
-                for number, names in self._faults.values():  # The latest counts.
+                for number, names in self._faults.values():  # The latest fault wins.
                     for node in self._named(names):
                         node.fault = number
             case NodeDied():

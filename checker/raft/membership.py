@@ -17,7 +17,7 @@ class ReportedMemberships:
         self._counted: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], Sighting]] = {}
 
     def name(self, entry: Prefix, voters: tuple[str, ...], here: Sighting) -> None:
-        """Record that, according to one node, ``entry`` names ``voters``."""
+        """Record that, according to one node, ``entry`` changes the membership to ``voters``."""
         known, first = self._named.setdefault(entry, (voters, here))
         if known != voters:
             how = "lists them in another order:" if set(known) == set(voters) else "counts"
@@ -30,14 +30,14 @@ class ReportedMemberships:
             )
 
     def start_with(self, node: str, voters: tuple[str, ...]) -> None:
-        """Record the voters that ``node`` counts as long as its log names none."""
+        """Record the initial voters of ``node``, used while its log has no membership change."""
         self._initial.setdefault(node, voters)
 
     def counted(self, log: Prefix, voters: tuple[str, ...], line: int, here: Sighting) -> None:
-        """Record that a node whose whole log is ``log`` counts ``voters``.
+        """Record that a node treats ``voters`` as the membership while its log is ``log``.
 
-        It has done so since ``line`` of its trace.  Until that changes, only its latest log is
-        kept.
+        The node adopted these voters at ``line`` of its trace.  Only the latest log is kept for
+        each node and line.
         """
         self._counted[here.node, line] = (log, voters, here)
 
@@ -83,7 +83,10 @@ class Electorate:
         self.voters, self._since, self._seen = voters, self._memberships.since(log), here
 
     def counts(self, log: Prefix, here: Sighting) -> None:
-        """Record that the voters in force matter now: the node restarts, leads or commits."""
+        """Record the node's voters and ``log``, to check at the end that they match.
+
+        This is called when the node restarts, leads or commits.
+        """
         if log.index and self._seen is not None:
             self._memberships.counted(log, self.voters, self._seen.line, here)
 

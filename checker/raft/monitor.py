@@ -200,7 +200,10 @@ class _Node:
         return True
 
     def _goes_on(self, here: Sighting) -> bool:
-        """Note an event of a node that has not started; return whether its state is known."""
+        """Handle an event of a node that is not running; return whether it can be judged.
+
+        Before the first boot it cannot, as the trace began late.  After a stop it is a violation.
+        """
         if not self._boots:
             self._from_the_start = False
             return False

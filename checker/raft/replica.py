@@ -296,7 +296,7 @@ class Replica:
             and cut(durable, event.last_index).term == event.last_term
         ):
             return True
-        # A message may have waited while the log moved on: it is enough that it was true once.
+        # The log may have changed since the message was made: any once-durable position will do.
         return self._cluster.was_durable(self._node, event.term, event.last_index, event.last_term)
 
     def _make_durable(self, term: int, here: Sighting) -> None:
@@ -460,7 +460,7 @@ class Replica:
                 here,
             )
         elif event.term > self._led:
-            # A client waits for the entry that the node wrote for it as leader.
+            # A node may acknowledge only entries that it appended itself, as leader.
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
                 f"{self._node} acknowledged a write of client {event.client} as entry"

@@ -149,7 +149,7 @@ class Finding:
 
 
 def levels_broken(weakest: Sequence[str]) -> str:
-    """Return ``repeatable-read and all stronger levels``."""
+    """Describe the violated levels, such as ``repeatable-read and all stronger levels``."""
     return listed([*weakest, "all stronger levels"])
 
 
@@ -366,7 +366,7 @@ class _Reads:
         )
 
     def duplicates(self) -> Iterator[Finding]:
-        """Yield reads that show an element twice; only keys without an order have them."""
+        """Yield reads that show an element twice; only keys marked ``unordered`` can have any."""
         inferred, columns = self._inferred, self._columns
         if not inferred.unordered.any():
             return

@@ -55,12 +55,13 @@ from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
-"""In larger histories (number of transactions) only the models that were asked for are judged."""
+"""Histories with more transactions than this are judged only for the requested models."""
 
 _STEPS_MAX: Final = 200_000
 _TRIES_MIN: Final = 64
 _TRIES_MAX: Final = 1_000
-"""A history with repeated values is judged again and again: about ``_STEPS_MAX`` steps in all."""
+"""Limits on how often a history with repeated values is judged, each time with other writers: about
+``_STEPS_MAX`` micro-operations in total, but between ``_TRIES_MIN`` and ``_TRIES_MAX`` tries."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -152,7 +153,7 @@ def judge(
         nonlocal tries_left
         if tries_left <= 0 or budget.deadline():
             raise TimeoutError
-        # Different decisions often leave the same reads, and looking these up costs little.
+        # Different decisions often give the same history: cache results, and charge less for hits.
         some = ambiguity.resolved(decided)
         parts = some.offset, some.key, some.argument, some.seen_offset, some.seen
         digest = blake2b(b"".join(part.tobytes() for part in parts)).digest()

@@ -120,8 +120,8 @@ def picture(
 def _place(boxes: Mapping[int, _Box], edges: Sequence[Edge]) -> None:
     """Place the boxes on an ellipse in the order of the cycle, wide enough that no two touch.
 
-    On a circle whose neighbors are 1 apart, these differ by at least 1 / sqrt(2) in x or in y; two
-    boxes alone differ by 1.
+    Points that are 1 apart differ by at least 1 / sqrt(2) in x or in y, so the layout is stretched
+    by sqrt(2). Two boxes lie side by side and do not need that factor.
     """
     graph: nx.DiGraph[int] = nx.DiGraph((edge.src, edge.dst) for edge in edges)
     layout = nx.circular_layout(graph)

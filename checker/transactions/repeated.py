@@ -26,7 +26,7 @@ _NEAR_MAX: Final = 64
 """Only this many writes before the likeliest one, and as many after it, are tried for a read."""
 
 _BEFORE_ALL: Final = -1
-"""Stands for a write if a read of nil may have seen the state before all writes."""
+"""The pseudo-writer of the initial state, which a read of nil may have seen."""
 _UNDECIDED: Final = -2
 
 Decisions: TypeAlias = Mapping[int, int]
@@ -59,9 +59,10 @@ class Ambiguity:
     lists: bool
 
     def search(self, holds: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
-        """Extend ``decided`` to all choices so that it ``holds``; return None if nothing does.
+        """Extend ``decided`` to all choices so that ``holds`` is true; return None if impossible.
 
-        Try the likeliest writers first. If they fail, branch on the first choice at which they do.
+        Try the likeliest writers first. If ``holds`` rejects them, find the first choice that makes
+        it fail, and try each writer for that choice.
         """
         rest: list[tuple[int, int]] = []
         used = set(decided.values())
@@ -138,7 +139,7 @@ def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Amb
         writers.setdefault(int(columns.argument[m]), []).append(m)
     place = np.flatnonzero(writes.repeated[columns.seen])
     reads = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))[place]
-    # A choice is about a version and its read, or about its nth occurrence in a list.
+    # A choice is identified by (version, read), or for lists by (version, nth occurrence).
     numbers: dict[tuple[int, int], int] = {}
     occurrences = Counter[tuple[int, int]]()
     choice = np.empty(len(place), dtype=np.int64)

@@ -15,7 +15,7 @@ from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 _LIST_SHOWN: Final = 12
 """Only the end of longer lists is shown."""
 _STEPS_SHOWN: Final = 5
-"""Transactions with more steps are shown in part, where it is known which keys matter."""
+"""Transactions with more steps than this show only their steps on the relevant keys, if known."""
 
 _ASSUMED: Final = " (by the order assumed for each key)"
 

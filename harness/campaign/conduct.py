@@ -1,7 +1,8 @@
 """Conduct a campaign: hand out the remaining work, and record the results.
 
-A campaign is a bag of independent items.  The first record of an item counts; an item without a
-record is done when the campaign is resumed.
+A campaign consists of independent work items: making a run, repeating or shrinking a failed one, or
+running the canary. The result of an item is its record; if there are several, the first counts.
+Items without a record are performed when the campaign is resumed.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from hearsay.harness.run.store import CAMPAIGNS, RunDirectory, RunStore, make_un
 from hearsay.harness.wall_clock import RunClock, fresh_seed, utc_now
 
 KEPT_BACK: Final = 1 / 3
-"""At most this share of the time is reserved for looking into failures."""
+"""At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
 
 
 class Workers(Protocol):
@@ -149,7 +150,7 @@ class Conductor:
                 self._watcher.saw(record)
 
     def _time(self, record: Record) -> None:
-        """Remember how long a run took: on a busy machine the next one takes as long."""
+        """Update the duration of the slowest run, which is the estimate for the next one."""
         if isinstance(record, Ran):
             is_live = self.tasks[record.task].live
             self._slowest[is_live] = max(self._slowest[is_live], record.seconds)
@@ -188,7 +189,7 @@ class Conductor:
         return limit is None or self.seconds + seconds <= limit
 
     def _kept_back(self) -> float:
-        """Return the seconds to reserve for looking into the failures found so far."""
+        """Return the seconds to reserve for shrinking and repeating the failures found so far."""
         if self.spec.budget.seconds is None:
             return 0.0
         groups = [group for group in grouped(self._failures()) if group.proven]

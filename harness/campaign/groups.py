@@ -148,7 +148,7 @@ def _best_first(failure: Ran, findings: Findings) -> tuple[bool, int, int]:
 
 
 def _merged(groups: list[Group]) -> list[Group]:
-    """Merge groups with the same finding whose shapes turned out to be equal."""
+    """Merge groups that have the same finding and, after shrinking, need the same faults."""
     found: dict[Signature, Group] = {}
     alone: list[Group] = []
     for group in groups:

@@ -116,7 +116,7 @@ class Summary(Struct, frozen=True, kw_only=True):
 
     @property
     def missed(self) -> tuple[str, ...]:
-        """Return "live" or "simulated" if such runs were planned but none was made."""
+        """Return the kinds of runs ("live", "simulated") that were planned but never made."""
         return _missed(self.table)
 
 
@@ -252,7 +252,7 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
 
 
 def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
-    """Return the worlds ("live", "simulated") in which runs were planned but none was made."""
+    """Return the kinds of runs ("live", "simulated") that were planned but never made."""
     made: dict[str, int] = {}
     for cell in table:
         runs = sum(cell.counts[verdict] for verdict in VERDICTS)

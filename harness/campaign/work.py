@@ -38,7 +38,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 CANARY_RUNS_MAX: Final = 50
 CLOSEST_WORLDS: Final = 10
-"""A live failure is tried in this many simulated worlds before shrinking is given up."""
+"""To shrink a live failure, at most this many simulated runs try to reproduce it."""
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""List the planted bugs, and tell people when one did not show."""
+"""List the planted bugs, and tell the user when a run did not detect one."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ def list_bugs(console: Console) -> ExitCode:
 def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
     """Return the text to print for ``verdict``, whose sentence is ``said``, and its style.
 
-    If nodes had a planted ``bug`` and the verdict is valid, the bug went unnoticed.  Then the text
-    also says what the bug needs to show, and the style is not that of success.
+    If nodes had a planted ``bug`` and the verdict is valid, the bug went unnoticed. Then the text
+    also says which conditions trigger the bug, and the style is not that of success.
     """
     if bug is None or not isinstance(verdict, Valid):
         return said, f"bold {COLOURS[word(verdict)]}"
@@ -30,7 +30,7 @@ def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
 
 
 def unseen(bug: str, where: str = "this run") -> str:
-    """Return a message that a planted bug did not show in ``where``, and what it needs to show."""
+    """Return a message that a planted bug was not detected in ``where``, and what triggers it."""
     mutant = CATALOGUE[bug]
     needs = mutant.told("Needs") or ", ".join(need.value for need in mutant.needs)
     nodes = f", in a cluster of at least {mutant.nodes_min} nodes" if mutant.nodes_min > 3 else ""

@@ -86,7 +86,7 @@ def failure_lines(verdicts: Mapping[str, Verdict], history: History, others: str
         proof = [f"    {line}" for line in _both_ends(first.details)]
         is_cut = len(proof) < len(first.details)
     below = [_in_lines(f"  Diagnosis: {first.diagnosis}.", 3)] if first.diagnosis else []
-    # Each line of the proof may take two rows, if the screen has room for that and a last line.
+    # A line of the proof may wrap onto a second row, unless the output would overflow the screen.
     lines = [*above, *map(_shortened, proof), *below]
     if sum(math.ceil(len(line) / _SCREEN_WIDTH_MAX) for line in lines) >= _SCREEN_ROWS_MAX:
         lines = [*above, *(_shortened(line, _SCREEN_WIDTH_MAX) for line in proof), *below]

@@ -60,7 +60,7 @@ def _mistaken(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> s
 
 
 def _unfinished(node: NodeId, status: Status, leader: NodeId, last: Position) -> str:
-    """Say what ``node`` lacks, if the log of ``leader`` ends with ``last``; "" if nothing."""
+    """Say how ``node`` lags behind ``leader``, whose log ends at ``last``; "" if it does not."""
     if status.last != last:
         return (
             f"the log of {node} ends with entry {status.last.index} of term {status.last.term},"

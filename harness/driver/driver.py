@@ -573,7 +573,7 @@ class Driver:
         return Indeterminate(f"no answer in {self._options.operation_timeout / 1e9:g} s")
 
     def _all_busy_share(self) -> str:
-        """Return how long all clients were busy: calls due in that time may not have been made."""
+        """Say for what share of the time all clients were busy, so that no call could begin."""
         since = 0 if self._free else self._now - self._all_busy_since
         share = (self._all_busy + since) / max(1, self._now - self._start)
         return f"all clients were busy {share:.0%} of the time"

@@ -1,7 +1,7 @@
 """Measure how many simulated runs it takes to catch each bug of the zoo, and what catches it.
 
-Three of four runs have the faults that the bug needs according to the catalogue, as if somebody
-suspected such a bug.  The fourth is drawn without that knowledge.
+Three of every four runs have the faults that trigger the bug according to the catalogue, as if
+somebody suspected such a bug. The fourth is drawn without that knowledge.
 """
 
 from __future__ import annotations

@@ -45,8 +45,10 @@ STREAMS: Final = (
 )
 """The names of all random streams of a simulated run."""
 MACHINERY: Final = ("node", "network", "disk")
-"""Parts of a world that must be replaced together, since they are drawn to fit each other:
-time-outs fit links and disks, and batch sizes fit links."""
+"""Fields of ``WorldOptions`` that must be replaced together.
+
+They are drawn to fit each other: time-outs fit links and disks, and batch sizes fit links.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +172,7 @@ class CoverageSearch(Explorer):
         plan = parent = _descendant(first.plan, seed)
         for _ in range(rng.choice((1, 1, 2, 3, 5))):
             plan = _mutated(rng, plan, other, fresh)
-        # Without faults there may have been nothing to change, and the same run again is a waste.
+        # Mutations may leave a plan without faults unchanged; reseed it rather than run it twice.
         return plan if plan != parent else _reseeded(rng, plan, fresh)
 
     def learn(self, trial: Trial, states: frozenset[int]) -> None:

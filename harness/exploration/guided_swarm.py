@@ -48,7 +48,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSFER: ("transfer-leadership",),
     Need.RETRIES: ("weather", "slow", "kill"),
 }
-"""The kinds of faults that meet a need."""
+"""For each condition that triggers bugs (``Need``), the kinds of faults that bring it about."""
 ENTRIES_BYTES_MAX: Final = 1_000
 """Bytes of entries in one batch, where that is limited; a backlog of seconds exceeds it."""
 QUIET_HZ: Final = 5.0
@@ -68,7 +68,7 @@ SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
     Need.RETRIES: ("list", "counter", "queue"),
     Need.READS: ("register", "list"),
 }
-"""Workloads that notice bugs with this need."""
+"""For each ``Need``, the workloads that detect the bugs that it triggers."""
 
 
 OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
@@ -78,7 +78,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
     Need.RETRIES: {"retries": "exactly-once"},
     Need.EMPTY: {"empty-percent": 30},
 }
-"""Options of the workload and its clients that meet a need."""
+"""For each ``Need``, the options of the workload and its clients that bring it about."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,7 +234,7 @@ def _drifting(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _flapping(rng: random.Random, draft: Draft) -> Draft:
-    """Leave just enough time for an election between faults, with calls for each new leader."""
+    """Let faults follow each other at about the pace of elections, under a high rate of calls."""
     unit = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
@@ -283,7 +283,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
 
 
 def coarse(draft: Draft) -> Draft:
-    """Let clocks drift apart as far as nodes are told to expect.
+    """Tell nodes to tolerate a very large clock drift, and let clocks drift up to it.
 
     Then it matters whether leases leave enough of a margin.
     """

@@ -29,7 +29,7 @@ NOT_LIVE: Final[Mapping[Need, str]] = {
     Need.CLOCK_DRIFT: "needs clocks that drift apart from the beginning",
     Need.GATEWAY: "needs clients that use the gateway",
 }
-"""Needs that live clusters cannot meet, each with the reason."""
+"""Conditions that trigger bugs but cannot be produced in live clusters, each with the reason."""
 
 
 def why_not_live(mutant: Mutant) -> str | None:

@@ -64,7 +64,7 @@ class LiveCoverage(LiveExplorer):
         draw = super().next_run
         if not self._reached:
             return draw()
-        # A kind loses worth with every run, as the states that it leads to become common.
+        # Score each kind of fault by the states that it led to; rare states count more.
         worth = {
             kind: fmean(sum(1 / (1 + self._visits[state]) for state in states) for states in runs)
             for kind, runs in self._reached.items()

@@ -269,7 +269,7 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
     pull_ns = 2 * _one_way_ns(network) + disk.sync_max_ns
     entries_min = math.ceil(config.rate_hz * pull_ns / SECOND)
     entries_max = max(int(node["entries_max"] or 0), entries_min)
-    # An answer must be possible in half of a call's time.
+    # An answer must be possible within one attempt, which gets half of the call's time-out.
     timeout_ms = max(config.operation_timeout_ms, 2 * _answer_ns(network, disk) // MS)
     limit = 3 * ENTRIES_BYTES_MAX // 2 if "batch_bytes_max" in node else None
     return (
@@ -290,7 +290,7 @@ def _rich(plan: Plan, draft: Draft) -> Plan:
     fault counts: such a change waits for a leader, there is none while the other faults hold, and
     these are undone only after the change.
     """
-    # The values as drawn, since given options must not move the faults.
+    # Use the drawn values, so that options set by the user do not shift the faults in time.
     rate_hz, concurrency = draft.config.rate_hz, draft.config.concurrency
     call_ns = max(SECOND / rate_hz, _answer_ns(draft.network, draft.disk) / concurrency)
     longest_ns = int(draft.node["election_timeout_max_ns"] or 0)

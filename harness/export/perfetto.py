@@ -126,7 +126,7 @@ def _node(process: int, events: Sequence[NodeEvent], end: int) -> Iterator[dict[
         yield from _counters(process, event)
         match event:
             case Appended() | Applied() | Persisted() | PositionTold() | Committed() | Answered():
-                pass  # There are as many of them as operations, and counters show their progress.
+                pass  # These events are too many to mark one by one; counters show the progress.
             case _:
                 text = describe_event(event)
                 yield {**_head("i", text, process, 1, event.at), "s": "t"}

@@ -28,14 +28,14 @@ _SERIAL: Final[Mapping[str, str]] = {
     LINEARIZABLE: "strict-serializable",
     Condition.SEQUENTIAL.value: "strong-session-serializable",
 }
-"""For each condition of single objects, the model that asks the same of transactions."""
+"""For each consistency condition of single objects, the equivalent isolation level."""
 
 _SINGLE: Final[Mapping[str, str]] = {
     **{model: condition for condition, model in _SERIAL.items()},
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
-"""For each model, the equivalent condition for transactions of one step on one object."""
+"""For each isolation level, the condition that it implies for single operations on one object."""
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:

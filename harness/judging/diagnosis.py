@@ -46,7 +46,10 @@ class _Entry:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """The last entry that a node had applied when it was asked, and its role, if that lasted."""
+    """A node's state when it got a request: its last applied index, and its role in words.
+
+    ``role`` is "" if the node restarted or changed its role before it answered.
+    """
 
     applied: int
     role: str
@@ -75,7 +78,7 @@ _STOPS: Final = frozenset({"kill", "terminate", "lose-power", "tear-log", "flip-
 
 
 def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say why the node of ``op`` could not hear of the ``earlier`` answer; "" if it could."""
+    """Say how ``fault`` kept the node of ``op`` from learning of ``earlier``; "" if it did not."""
     if not fault.began <= earlier.completed <= fault.ended or earlier.node == op.node:
         return ""
     nodes = {earlier.node, op.node}
@@ -86,7 +89,7 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
 
 
 def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say why the ``earlier`` answer may have been forgotten before ``op``; "" if it cannot."""
+    """Say that ``fault`` ended the node of ``earlier`` before ``op`` completed; else ""."""
     is_between = earlier.completed <= fault.began <= op.completed
     has_ended = fault.kind in _STOPS and earlier.node in fault.nodes
     return "before its process was ended" if is_between and has_ended else ""
@@ -98,7 +101,7 @@ def _has_written(op: Op) -> bool:
 
 
 def _named(op: Op, acts: Acts) -> str:
-    """Describe an operation as a noun, without what may be long."""
+    """Describe an operation as a short noun phrase, such as "process 3's read"."""
     match op.call, op.outcome:
         case Txn(), _:
             return f"process {op.process}'s transaction"
@@ -195,8 +198,9 @@ class Diagnosis:
     def _refused(self, ops: Sequence[Op], acts: Acts) -> Found:
         """Say who told a client that an operation had failed, though others saw its effect.
 
-        A failed operation is only evidence if its effect was seen.  The blame is on nodes that may
-        have led when they were asked, if there are any: others write nothing.
+        A failed operation is only evidence if its effect was seen. Only leaders write, so blame the
+        nodes that may have been leader when they were asked; if there are none, blame all nodes
+        that answered.
         """
         for op in ops:
             answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
@@ -248,7 +252,7 @@ class Diagnosis:
         return "" if asked is None else asked.node
 
     def _together(self, answered: Sequence[Op], acts: Acts) -> Found:
-        """Say which nodes gave answers that only contradict each other together."""
+        """Say which node gave each answer, when only the combination of the answers is wrong."""
         nodes = [self._answerer(op) for op in answered]
         if not all(nodes):
             return NOTHING
@@ -265,7 +269,7 @@ class Diagnosis:
         return f"its entry {entry.index} had different results on {' and '.join(found.values())}"
 
     def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
-        """Say that the only call that appended an element was sent, and took effect, repeatedly."""
+        """Say that an element appears more than once because its append was sent again; else ""."""
         added = [op for op in ops if isinstance(op.call, Append)]
         if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
             return ""

@@ -36,7 +36,7 @@ DEFAULT_MODEL: Final = "cas-register"
 LINEARIZABLE: Final = "linearizable"
 CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition))
 CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
-"""The conditions that objects other than registers may have."""
+"""The consistency conditions that can be checked for every model, not only for registers."""
 UNKNOWN: Final = "unknown"
 """The value of ``--initial`` that takes the first read of each object as its initial value."""
 
@@ -160,7 +160,7 @@ def _begun_with(asked: CheckOptions, question: Question) -> Question:
         return replace(question, initial=None, is_initial_seen=True)
     initial = _initial(asked.initial)
     if initial is None:
-        # The user says that objects began empty, so a read of nil has observed that.
+        # The user says that objects began empty, so a read of nil means "absent", not "unknown".
         return replace(question, initial=None, form=NilIsAbsent(question.form))
     return replace(question, initial=initial)
 
@@ -278,7 +278,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Quest
         chosen = catalogue.workload(peer.workload, settings)
     except BadOption as error:
         raise BadInput(f"--option: {error}") from error
-    # How much should have been observed is known only for runs of our own.
+    # Skip the vacuity check for other histories: its minimum counts fit only our own runs.
     judges = [each for each in chosen.checkers() if is_run or not isinstance(each, VacuityChecker)]
     return Question(
         name=f"--workload {name}",
@@ -308,9 +308,9 @@ def weaker(condition: str | None) -> str | None:
 def as_asked(
     name: str, checker: Checker, asked: CheckOptions, known: Sequence[str] = CONDITIONS
 ) -> Checker:
-    """Return a workload's checker, changed to what the user asks of it.
+    """Return a checker of the workload ``name``, with the user's condition or isolation level.
 
-    ``known`` are the conditions that may be asked for.
+    ``known`` are the conditions to list in the error message for an unknown one.
     """
     match checker:
         case VacuityChecker():

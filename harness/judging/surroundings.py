@@ -36,7 +36,7 @@ class Surroundings:
         """The nodes whose traces have wrong times, which cannot be compared with any others."""
 
     def leader(self, at: int) -> Leadership | None:
-        """Return the leadership of the latest term that had certainly begun."""
+        """Return the leadership with the highest term that had certainly begun by ``at``."""
         led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
         begun = [led for led in led_by_then if led.node not in self.shifted]
         return max(begun, key=lambda led: led.term, default=None)

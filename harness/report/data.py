@@ -1,4 +1,4 @@
-"""The data from which a report is made: plain values that anybody can fill."""
+"""The data from which a report is made: plain values, taken from a run or a history file."""
 
 from __future__ import annotations
 

@@ -131,11 +131,11 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
 def clients_of(ops: Sequence[Op]) -> list[int]:
     """Return the client that made each operation, named by the first of its processes.
 
-    A client whose call was never answered goes on as a new process.  By convention that has the old
-    number plus the number of clients.  If there is no such client, the new process belongs to the
-    one that has waited for longest, or to a new one if none waits.  If there are more than
-    ``ROWS_MAX`` processes, a new process may also take over the row of a process that got all its
-    answers, which saves rows.
+    A client whose call was never answered goes on as a new process, by convention numbered as the
+    old process plus the number of clients. If that rule finds no idle client, the new process is
+    assigned to the client that has been idle longest, or to a new client if none is idle. If there
+    are more than ``ROWS_MAX`` processes, a new process may also take over the row of a process that
+    got all its answers, which saves rows.
     """
     begins = {op.process: op.invoked for op in reversed(ops)}
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}

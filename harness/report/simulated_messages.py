@@ -66,7 +66,7 @@ class CapturedMessages:
         if any(abs(now - moment) <= AROUND_NS for moment in self.moments):
             letter = _Letter(message, now)
             self._letters.append(letter)
-            # The letter keeps the message alive, so that no other message gets the same id.
+            # ``letter`` refers to the message, so Python cannot reuse its ``id()`` for another.
             self._under_way[id(message)] = letter
 
     def arrived(self, message: Message, now: int) -> None:

@@ -63,7 +63,7 @@ class RunOption:
 
     @property
     def typed_as(self) -> Any:
-        """Return the type of what people write: text in place of a list of faults, for example."""
+        """Return the type in which users give the option, such as ``str`` for a list of faults."""
         return {"faults": str, "options": list[str], "settings": list[str]}.get(
             self.field, self.type
         )

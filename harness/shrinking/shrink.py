@@ -3,8 +3,9 @@
 A candidate fails if the same checker finds the same kind of anomaly.  If the nodes have a planted
 bug, the same run with correct nodes must be valid or inconclusive.
 
-Much in a run depends on chance, and each step that is dropped changes all later draws.  So a
-promising candidate is also tried in a few other worlds, which differ in their seed only.
+Much in a run depends on chance, and each step that is dropped changes all later draws. So a
+promising candidate is also tried in a few other "worlds": with the same steps (calls and faults),
+but another seed.
 """
 
 from __future__ import annotations
@@ -34,10 +35,10 @@ from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 Item = TypeVar("Item")
 
 WORLDS: Final = 3
-"""Number of other worlds in which a promising candidate is tried."""
+"""A promising candidate is also tried with this many other seeds."""
 
 SHORT: Final = 2_000 * MS
-"""A run is halved and tried in other worlds only while the half is longer than this."""
+"""The duration of a run is halved only while the result exceeds this, in nanoseconds."""
 
 FEW_STEPS: Final = 30
 """Some searches are worth their time only for runs with at most this many steps."""
@@ -130,7 +131,7 @@ class Shrinking:
         return self._known[key]
 
     def fails_somewhere(self, plan: Plan) -> bool:
-        """Return whether ``plan`` fails in its own world or in one of a few others."""
+        """Return whether ``plan`` fails with its own seed or with one of ``WORLDS`` other seeds."""
         seeds = (plan.config.seed, *range(WORLDS))
         return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
 
@@ -247,7 +248,8 @@ class Shrinking:
         steady = next(simpler.calmer(self.best), None)
         if steady is None or self.fails_somewhere(steady):
             return
-        # Some failures need a fault right after a call, and in a calm world calls are faster.
+        # Some failures need a fault right after a call, and calls are faster without random delays.
+        # So try shifting the faults.
         shifts = SHIFTS if steps_of(steady) <= FEW_STEPS and simpler.faults_of(steady) else ()
         if any(self.fails(simpler.shifted(steady, shift * MS)) for shift in shifts):
             return
@@ -284,7 +286,7 @@ class Shrinking:
         with_items: Callable[[Plan, Iterable[Item]], Plan],
     ) -> None:
         def fails(chosen: tuple[Item, ...]) -> bool:
-            # Candidates that drop half of the items are worth runs in other worlds.
+            # A candidate that drops at least half of the items is worth trying with other seeds.
             ask = self.fails if len(chosen) * 2 > len(items(self.best)) else self.fails_somewhere
             return ask(with_items(self.best, chosen))
 
@@ -296,7 +298,7 @@ class Shrinking:
         any(self.fails(plan) for plan in simpler.fewer_workers(self.best))
 
     def _drop_steps(self) -> None:
-        """Try to drop each step by itself, in other worlds, too."""
+        """Try to drop each step by itself, with other seeds, too."""
 
         def shorter(plan: Plan) -> Iterator[Plan]:
             calls, faults = simpler.calls_of(plan), simpler.faults_of(plan)
@@ -348,7 +350,7 @@ class Shrinking:
         number = 0
         while number < len(times := simpler.moments(self.best)):
             gap = times[number] - (times[number - 1] if number else 0)
-            # The first step waits for an election, which may come earlier in another world.
+            # The first step waits for an election, which may come earlier with another seed.
             fails = self.fails if number else self.fails_somewhere
             parts = (gap * eighths // 8 // (10 * MS) * 10 * MS for eighths in (2, 4, 6))
             for shorter in (10 * MS, 100 * MS, 1000 * MS, *parts):
@@ -370,9 +372,10 @@ class Shrinking:
     def _descend(
         self, variants: Callable[[Plan], Iterator[Plan]], fails: Callable[[Plan], bool]
     ) -> None:
-        """Take the first variant of ``best`` that fails, until none does.
+        """Replace ``best`` by its first variant that fails, and repeat until no variant fails.
 
-        Unlike ``descend`` this goes on from ``best``, whose seed may not be the variant's.
+        Unlike ``descend``, this continues from ``best`` and not from the variant, because ``fails``
+        may have found the failure with another seed.
         """
         while any(fails(plan) for plan in variants(self.best)):
             pass

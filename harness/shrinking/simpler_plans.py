@@ -200,14 +200,14 @@ def shifted(plan: Plan, shift: int) -> Plan:
 
 
 def postponed(plan: Plan, number: int, unit: int) -> Plan:
-    """Delay moment ``number`` to the next multiple of ``unit``, and all later moments with it."""
+    """Delay ``moments(plan)[number]`` to a multiple of ``unit``, and all later moments with it."""
     time_was = moments(plan)[number]
     missing = -time_was % unit
     return retimed(plan, lambda time: time + missing if time >= time_was else time)
 
 
 def nearer(plan: Plan, number: int, gap: int) -> Plan:
-    """Move moment ``number`` to ``gap`` after the previous one, and all later moments with it."""
+    """Move ``moments(plan)[number]`` to ``gap`` after the previous moment; later ones follow."""
     times = moments(plan)
     before = times[number - 1] if number else 0
     saved = times[number] - before - gap
@@ -236,8 +236,9 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
 def fewer_workers(plan: Plan) -> Iterator[Plan]:
     """Yield plans with fewer workers, the fewest first.
 
-    First one worker makes all calls.  Then workers without calls are left out, and the others are
-    numbered either in the order of their first call, or so that each keeps its first node.
+    First one worker makes all calls. Then workers without calls are left out, and the others are
+    numbered either in the order of their first call, or so that each still contacts the same node
+    first.
     """
     used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
     nodes = plan.config.nodes
@@ -323,7 +324,7 @@ def calmer(plan: Plan) -> Iterator[Plan]:
 
 
 def _steady(world: WorldOptions) -> DiskOptions:
-    """Return a disk on which every write takes two milliseconds.  Crashes affect it as before."""
+    """Return a disk on which every sync takes two milliseconds. Crashes affect it as before."""
     return dataclasses.replace(world.disk, sync_min_ns=2 * MS, sync_max_ns=2 * MS, hiccup=0.0)
 
 
@@ -331,7 +332,7 @@ def _steady(world: WorldOptions) -> DiskOptions:
 
 
 def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[Timed, ...]:
-    """Aim faults by name at the nodes that they hit.
+    """Replace the target of each fault, such as "the leader", by the nodes that it actually hit.
 
     ``began`` has the journal's event for each fault, by the number of the fault.
     """
@@ -424,7 +425,7 @@ def _better_weather(fault: BadWeather) -> Iterator[BadWeather]:
         yield from (replace(fault, **{name: 0.0}) for name in names)
     for name in names:
         if getattr(fault, name) < 1.0:
-            yield replace(fault, **{name: 1.0})  # Certain is simpler than likely.
+            yield replace(fault, **{name: 1.0})  # A probability of 1 is the simplest.
 
 
 def _rounder(time: int, least: int) -> Iterator[int]:

@@ -32,7 +32,7 @@ class Opened(Struct, frozen=True, kw_only=True, tag_field="event", tag="opened")
 class Invoked(Struct, frozen=True, kw_only=True, tag_field="event", tag="invoked"):
     """A process makes a call.
 
-    The event is written before the call is dispatched; ``time`` is never later than that.
+    The event is written before the call is dispatched; ``time`` is never later than the dispatch.
     """
 
     time: Nanos
@@ -46,8 +46,8 @@ class Completed(
 ):
     """The outcome of an operation is known.
 
-    The event is written after that; ``time`` is never earlier.  ``node`` is the node that was asked
-    last, or "" if that is unknown.
+    The event is written after the outcome arrived; ``time`` is never earlier than its arrival.
+    ``node`` is the node that was asked last, or "" if that is unknown.
     """
 
     time: Nanos
@@ -141,7 +141,7 @@ class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled
 class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note"):
     """A remark for the reader: a phase began, or a fault could not be undone.
 
-    ``fault`` is the number of a planned fault that never began, if the text says why.
+    If the note explains why a planned fault never began, ``fault`` is the number of that fault.
     """
 
     time: Nanos

@@ -117,8 +117,8 @@ class PositionTold(TraceEvent, frozen=True, tag="position_told"):
 class Committed(TraceEvent, frozen=True, tag="committed"):
     """The node's commit index moved to ``index``, an entry of ``term``.
 
-    ``leader_term`` is the term in which the node, being leader, decided this by counting; ``None``
-    if the node learned it as a follower.
+    ``leader_term`` is the term in which the node, being leader, decided this by counting replicas;
+    ``None`` if the node learned it as a follower.
     """
 
     index: int

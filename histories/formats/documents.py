@@ -39,7 +39,7 @@ class Chunk(NamedTuple):
 class Documents:
     """A file of EDN or JSON whose values are the entries of a history, in brackets or not.
 
-    For ``usual`` see ``edn.values``.
+    ``usual`` is a struct type that most entries fit, for faster decoding: see ``edn.values``.
     """
 
     source: TextFile

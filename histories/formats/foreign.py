@@ -74,7 +74,7 @@ def _log(source: TextFile, format_: str) -> LogFile:
 
 
 def _shown(source: TextFile, progress: Progress) -> Iterator[porcupine.Operation]:
-    """Yield the operations that a page of Porcupine shows."""
+    """Yield the operations in an HTML visualization written by Porcupine."""
     for number, line in enumerate(source.lines(progress)):
         if found := porcupine.PAGE_DATA.fullmatch(line):
             try:

@@ -138,7 +138,7 @@ def _nanoseconds(time: Data) -> int | None:
 
 
 def numbered(entries: list[HistoryEntry]) -> list[HistoryEntry]:
-    """Give clients with negative numbers the next free numbers."""
+    """Replace the temporary negative numbers of clients by unused process numbers."""
     if min((entry.process for entry in entries), default=0) >= 0:
         return entries
     free = max(entry.process for entry in entries) + 1

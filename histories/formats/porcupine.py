@@ -1,4 +1,4 @@
-"""Read histories of Porcupine: its operations as JSON, or the page that it draws of them.
+"""Read histories of Porcupine: its operations as JSON, or its HTML visualization (the *page*).
 
     {"ClientId": 4, "Input": {"Op": "put", "Key": "x", "Value": "2"}, "Call": 5,
      "Output": {}, "Return": 9}
@@ -30,14 +30,14 @@ _ITEM: Final = re.compile(
 )
 _WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
 _NUMBERED: Final = ("get", "put", "append")
-"""The functions that the numbers 0, 1 and 2 stand for in the models of the course."""
+"""The functions that the numbers 0, 1 and 2 stand for in the models of MIT's course 6.5840."""
 
 _UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out")
 _READS: Final = frozenset({"get", "read"})
 
 
 class Operation(NamedTuple):
-    """A whole call.  ``error`` says why it did not end well, "" if it did."""
+    """A call with its answer.  ``error`` is the error that it ended with, or ""."""
 
     number: int
     client: int

@@ -86,7 +86,10 @@ def times_of(entries: Sequence[HistoryEntry], *, in_order: bool = True) -> Times
 
 
 def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool) -> Times:
-    """Return times that fit the order of the entries, which ``told`` contradicts."""
+    """Return the times to use when the file's times, ``told``, contradict the order of entries.
+
+    These are cases 2 and 3 of the module's docstring.
+    """
     own = _in_order_of_processes(entries, told)
     if not in_order:
         return Times(own, measured=True, note="")
@@ -128,11 +131,11 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
 def _widened(
     entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
 ) -> list[int]:
-    """Return times by which a call precedes another only if both order and times say so.
+    """Return widened intervals: a call precedes another only if file order and times agree.
 
-    An invocation moves back to the earliest time that is written from there on, a completion
-    forward to the latest time before it.  Neither passes its neighbor of the same process.  So
-    between two processes that never pause, the times alone may decide.
+    An invocation gets the earliest time of itself and all later entries; a completion gets the
+    latest time of itself and all earlier entries.  But calls of one process are never made to
+    overlap.  So the calls of a process that never pauses may not be widened at all.
     """
     times = list(own)
     following: dict[int, int] = {}

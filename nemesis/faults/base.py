@@ -58,7 +58,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     async def do(self, node: NodeId, system: Any) -> Evidence:
         """Inject the fault into ``node``, and return when it holds.
 
-        The evidence adds any details that the fault's kind does not convey.
+        The returned evidence has any details that the fault's kind does not convey.
         """
         raise NotImplementedError
 

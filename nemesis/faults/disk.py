@@ -121,7 +121,7 @@ class DiskConditionFault(NodeFault, frozen=True):
         did = []
         for node in nodes:
             did.append(await system.lift_from_disk(node, self.condition()))
-            if self.silences:  # The node may still be stopping, or never have met the fault.
+            if self.silences:  # The node may still be stopping, or may not have hit the error.
                 await system.kill(node)
         await system.start(*nodes)
         met = together(did)

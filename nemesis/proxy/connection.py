@@ -82,7 +82,7 @@ class _Pipe:
 
     @property
     def must_be_silent(self) -> bool:
-        """Return whether the source must not learn yet what became of the connection."""
+        """Return whether a cut or half-open link hides the connection's end from the source."""
         return self.gate.cut or (self.deserted and self.gate.half_open)
 
     def readable(self) -> None:

@@ -201,10 +201,10 @@ class ProxyLayer:
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Impose ``condition`` on ``links``, in addition to all conditions that hold there.
 
-        A ``Cut`` is silent: connections are still accepted.  While the way to the target is cut,
-        the target is not dialed; while the way back is cut, it is heard but nothing is passed on.
-        A condition on calls begins by breaking the existing connections, because their calls were
-        not followed from the start.
+        A ``Cut`` is silent: connections are still accepted. While the way to the target is cut, the
+        target is not dialed; while the way back is cut, it is heard but nothing is passed on. A
+        condition on calls begins by breaking the existing connections, unless a relay has parsed
+        their calls from the first byte.
         """
         gates = [self._gate(link) for link in sorted(frozenset(links))]
         imposed = _Imposed(
@@ -307,7 +307,7 @@ class ProxyLayer:
             proxy.mend()
 
     def _accept_shared(self) -> None:
-        """Accept the connections that were opened under a condition, before it is lifted."""
+        """Accept pending connections at shared addresses, so that current conditions hit them."""
         for listener in self._shared.values():
             listener.accept()
 

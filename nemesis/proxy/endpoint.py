@@ -39,8 +39,8 @@ class Endpoint:
     def attach(self, sock: socket.socket) -> None:
         """Take over ``sock``."""
         self._socket = sock
-        # The event loop watches this number: asyncio would build a description of an unknown socket
-        # object each time.
+        # Register the descriptor with the event loop, not the socket: for a socket that is not
+        # registered yet, asyncio would compute a costly ``repr`` each time.
         self._descriptor = sock.fileno()
         self.closed = False
         sock.setblocking(False)

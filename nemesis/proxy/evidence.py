@@ -42,7 +42,7 @@ _SAID: Final = (
     ("replies_delayed", "delayed", "reply"),
     ("connections_broken", "broke", "connection"),
 )
-"""Each count with the words for it: what was done, and to what."""
+"""For each field of ``LinkCounts`` that is reported: its name, a verb, and the noun it counts."""
 
 _MEDDLED: Final = {
     Meddling.DROP_REQUEST: "requests_dropped",

@@ -179,7 +179,7 @@ class Gate:
         return hold
 
     def hold_end_s(self, now: float) -> float:
-        """Return how many seconds to hold back the end of a connection that arrives now."""
+        """Return how many seconds to delay the close of a connection, if it arrives now."""
         self.counts.ends_delayed += bool(self._slow_close_s)
         return self.hold_s(0, now) + self._slow_close_s
 

@@ -91,7 +91,10 @@ class _Shared:
 
 @dataclass(slots=True, eq=False)
 class _Waiting:
-    """Something that is held back until ``due`` (seconds), or until something overtakes it."""
+    """A send (``go``) that is postponed until ``due``, in seconds.
+
+    If ``overtaken`` is set, it happens as soon as a later request has passed.
+    """
 
     due: float
     overtaken: bool
@@ -219,7 +222,7 @@ class ConnectionRelay:
         self._let_go(list(self._waiting))
 
     def _overtake(self, before: list[_Waiting]) -> None:
-        """Release the items of ``before`` that waited to be overtaken, as a request has passed."""
+        """Release the items of ``before`` that were held back until a later request had passed."""
         self._let_go([waiting for waiting in before if waiting.overtaken])
 
     def _let_go(self, due: list[_Waiting]) -> None:
@@ -336,8 +339,8 @@ class ConnectionRelay:
                 for flow in call.requests:
                     flow.put(Data(b"", end=True))
         else:
-            # The first flow gives credit back once its data is sent.  Padding and lost calls are
-            # never sent, so their credit is returned here.
+            # The first flow returns the client's flow-control credit once its data is sent. Padding
+            # and lost calls are never sent, so their credit is returned here.
             padding = frame.flow_controlled_length - len(frame.data)
             call.inflow.grant(padding if call.requests else frame.flow_controlled_length)
             for at, flow in enumerate(call.requests):
@@ -520,5 +523,5 @@ class ConnectionRelay:
 
 
 def _may_be_settings(heard: bytearray) -> bool:
-    """Return whether an HTTP/2 server may have begun with these bytes, which must be settings."""
+    """Return whether ``heard`` can begin a SETTINGS frame, which HTTP/2 servers send first."""
     return len(heard) < HEADER_BYTES or (heard[3] == SettingsFrame.type and not any(heard[5:9]))

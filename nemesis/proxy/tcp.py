@@ -92,11 +92,10 @@ class Proxy:
                     self._break(connection)
 
     def tell_calls_apart(self) -> None:
-        """Break the connections whose calls were not followed from the first byte.
+        """Break the connections that have no relay, so that their clients connect again.
 
-        A condition on calls can act only on connections that were followed from the start.
-        Connections that must be silent are broken later, when the condition that keeps them silent
-        is lifted.
+        A condition on calls needs a relay that has parsed the connection from its first byte.
+        Connections on a cut or half-open link are broken later, when that condition is lifted.
         """
         for connection in self._each():
             if connection.relay is None:

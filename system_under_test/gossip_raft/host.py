@@ -145,7 +145,7 @@ class Host:
         try:
             self._proceed(node, now)
         except InvariantViolation as violation:
-            # The only place that catches it: this node must stop, visibly, and no other.
+            # Violations are caught only here: stop this node and report it; other nodes go on.
             self._end(f"invariant violated: {violation}")
             if self._on_stopped is not None:
                 self._on_stopped(violation)

@@ -125,7 +125,7 @@ class ChildProcess:
             )
         self._process = process
         self._stopped = ()
-        self._asked_to_end = True  # Until it is ready, this method reports its end by raising.
+        self._asked_to_end = True  # An exit during startup raises below; it is not a ``Death``.
         self._watch = asyncio.get_running_loop().create_task(self._watch_end(process))
         ready = False
         try:

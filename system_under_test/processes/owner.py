@@ -1,4 +1,4 @@
-"""Read what only the owner of a process may read, as root without further capabilities.
+"""Let root read the /proc files of another user's process, by acting as that user.
 
 Root in a container usually lacks the capability to trace other users' processes, and so may not see
 their files and variables in /proc.  Their owner may.

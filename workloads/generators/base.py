@@ -28,8 +28,9 @@ BACKLOG_INTERVALS_MAX: Final = 10
 class Context:
     """What a generator may know when it is asked.
 
-    ``free`` has the processes without a call in flight, the longest idle first.  A process belongs
-    to the worker ``process % concurrency``; of a worker's processes only the latest is alive.
+    ``free`` has the processes without a call in flight, the longest idle first.  A *worker* is one
+    of the ``concurrency`` clients; it retires its process for a new one after an indeterminate
+    outcome.  A process belongs to the worker ``process % concurrency``.
     """
 
     now: Nanos

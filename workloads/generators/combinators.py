@@ -160,7 +160,10 @@ class CycleTimes:
 
 @dataclass(frozen=True, slots=True)
 class ProcessLimit:
-    """Lets at most ``processes_max`` processes call, which bounds how many calls stay open."""
+    """Ends ``inner`` before more than ``processes_max`` different processes have made calls.
+
+    This bounds the number of indeterminate calls, as each process makes at most one.
+    """
 
     processes_max: int
     inner: Generator
@@ -310,7 +313,7 @@ LAST_READS_APART: Final = Nanos(300_000_000)
 
 
 def each_when_settled(reads: Sequence[Call]) -> Generator:
-    """Return ``reads`` for every worker, after nodes that are behind had time to catch up.
+    """Return a generator in which every worker lets lagging nodes catch up, then makes ``reads``.
 
     Each read is repeated until it is answered.  Otherwise an earlier one, which may have been
     stale, would be the last.

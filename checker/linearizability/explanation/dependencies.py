@@ -53,7 +53,11 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 
 
 def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
-    """Use a node for each element, so that an element of many operations has few edges."""
+    """Return the dependencies for an ``ElementModel``.
+
+    An op depends on an extra graph node for the element, and that node on the element's ops.  This
+    takes fewer edges than linking the ops directly.
+    """
     nodes: dict[Hashable, int] = {}
     needed: list[list[int]] = [[] for _ in ops]
     offers = [
@@ -74,7 +78,11 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
 
 
 def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
-    """Use a node for each value that was written or appended; a read needs those of its text."""
+    """Return the dependencies for a text.
+
+    Each string that was written or appended gets an extra graph node, which depends on the ops that
+    wrote it.  A read depends on the nodes of the strings that may make up its answer.
+    """
     nodes: dict[str, int] = {}
     needed: list[list[int]] = [[] for _ in ops]
     for position, op in enumerate(ops):
@@ -242,12 +250,13 @@ class Sources:
 
 
 class _Overwriters:
-    """The operations that certainly replaced a value: installers with an answer, by completion."""
+    """The answered operations that installed a value, sorted by completion time."""
 
     def __init__(self, certain: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
         self._completed: list[Nanos] = []
         self._best: list[tuple[Nanos, Hashable, Nanos]] = []
-        """For each prefix: the latest start, its value, and the latest start of another value."""
+        """For each prefix of these operations: the latest invocation time, the value that this op
+        installed, and the latest invocation time among the ops that installed other values."""
         latest, value, runner_up = _NEVER, None, _NEVER
         for completed, invoked, installed in sorted(certain, key=lambda each: each[:2]):
             if installed == value:
@@ -260,9 +269,10 @@ class _Overwriters:
             self._best.append((latest, value, runner_up))
 
     def latest_start(self, value: Hashable, *, before: Nanos) -> Nanos:
-        """Return the latest start among installers of other values that ended ``before`` a moment.
+        """Return the latest invocation of an op that installed a value other than ``value``.
 
-        A source of ``value`` that completed earlier than that was overwritten.
+        Only ops that completed before ``before`` count.  An installer of ``value`` that completed
+        before the returned time was certainly overwritten.
         """
         count = bisect_left(self._completed, before)
         if not count:

@@ -17,7 +17,7 @@ from hearsay.histories.quantities import how_often
 from hearsay.histories.values import identity, same
 
 REPEATED: Final = "Duplicate element"
-"""The name of an anomaly in which all operations that appended an element are evidence."""
+"""The name of the anomaly in which a read shows an element more often than it was appended."""
 
 
 def tell_of_elements(
@@ -109,7 +109,10 @@ class _Tale:
     clock: Clock
 
     def of(self, op: Op, token: Hashable) -> Told | None:
-        """Return what is wrong with the element that ``op`` relies on, if it is wrong by itself."""
+        """Explain what is wrong with the element ``token`` in the answer of ``op``, or return None.
+
+        The element may have been added never or too late, or taken more often than it was added.
+        """
         if not _is_seen(op, token):
             return None
         sources = [each for each in self.offers.get(token, ()) if each is not op]
@@ -153,7 +156,10 @@ def _taken(token: Hashable) -> Hashable:
 
 
 def _name(token: Hashable) -> str:
-    """Describe the element of a token: an identity, or a word or key and an identity."""
+    """Describe the element in a token.
+
+    A token is the element's ``identity``, alone or paired with a key or a tag such as "in".
+    """
     return describe_value(_element(token))
 
 

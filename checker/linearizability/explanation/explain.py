@@ -119,7 +119,7 @@ def explain(
 def _known(
     key: str, part: History, stuck: Stuck, model: Model[State], budget: Budget
 ) -> Anomaly | None:
-    """Return the anomaly if the search itself found evidence, by counting or in a stretch.
+    """Return the anomaly if the search left a proof in ``stuck.counted`` or ``stuck.nearby``.
 
     It may accuse a later answer than the first impossible one.
     """
@@ -163,7 +163,7 @@ def _remarks(reduced: Reduced) -> tuple[str, ...]:
 
 
 def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
-    """Return the end of one order that explains the longest prefix that can be explained."""
+    """Return the last operations of a linearization of the longest linearizable prefix."""
     if prefix is None or not prefix.dead_ends:
         return ()
     return prefix.dead_ends[0].order[-_ORDER_MAX:]
@@ -190,7 +190,7 @@ def _first_stuck(
 
 
 def _prefix_lines(part: History, stuck: Stuck | None, clock: Clock) -> list[str]:
-    """Describe the longest prefix that can be explained: an order of its end, and what stops it."""
+    """Describe how the longest linearizable prefix ends, and why the next op cannot follow."""
     if stuck is None:
         return ["the first impossible answer was not found within the budget"]
     ends = stuck.dead_ends
@@ -300,5 +300,5 @@ class _Story:
 
 
 def _that(op: Op) -> str:
-    """Return ``that`` if ``Acts.did`` describes the op with a whole sentence."""
+    """Return the word "that " if ``Acts.did`` describes the op with a whole sentence, else ""."""
     return "that " if isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""

@@ -53,9 +53,9 @@ def minimal_part(
 ) -> Reduced:
     """Reduce ``ops``, which have no linearization, to as small a part as possible: the evidence.
 
-    ``stuck`` is where the search found that out, if it was a search.  ``is_first`` says that
-    this search did not look ahead: all answers before can be explained, and what was called later
-    is not needed.  So the answer where it got stuck is part of the evidence.
+    ``stuck`` is where a search of ``ops`` got stuck, or None if there was no search.  ``is_first``
+    says that ``stuck.op`` has the first impossible answer.  In that case the evidence includes
+    ``stuck.op``, and no operation invoked after it completed.
 
     Cost: O(k log n) searches for k operations that remain, in the shortest window that has no
     linearization by itself.
@@ -78,8 +78,9 @@ def minimal_stretch(
 ) -> tuple[Reduced, Stuck | None]:
     """Reduce a stretch to a minimal part without linearization; also return where it gets stuck.
 
-    Every operation is kept with the operations of the stretch that may have installed its value. So
-    in the part, as in the whole, it finds either one of their values or the state before them.
+    Every operation is kept with the operations of the stretch that may have installed the value it
+    found.  So in the reduced part, as in the whole stretch, that value comes either from one of
+    these installers or from before the stretch.
     """
     oracle = _StretchOracle(stretch, budget)
     reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halved()
@@ -230,7 +231,10 @@ class Reduction:
         self._sources = sources
 
     def window(self, stuck: Stuck) -> list[Op] | None:
-        """Return the shortest closed window before the stuck op without linearization, or None."""
+        """Return a closed part around the stuck op that has no linearization, or None.
+
+        Start with the last few ops invoked before it completed, and double their number as needed.
+        """
         before = [at for at, op in enumerate(self._ops) if op.invoked <= stuck.op.completed]
         size = _WINDOW_AT_FIRST
         while not self._oracle.is_spent():

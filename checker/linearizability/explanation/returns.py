@@ -1,8 +1,9 @@
-"""Explain why a value cannot have come back once another one was there.
+"""Explain why an object cannot have returned to a value after it held another one.
 
 An operation that found the value needs a source: an operation that installed it after the other
-value was there.  Each candidate is ruled out: it had finished by then, it would have had to find a
-value that was gone, or it is needed earlier.
+value was there.  Each candidate is ruled out for one of three reasons: it had already completed, it
+is a compare-and-set whose expected value was gone, or another answer requires it to have taken
+effect earlier.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from hearsay.histories.op import Op, ProcessId, answer_of, changed, precedes
 
 _EVIDENCE_MAX: Final = 64
 _SOURCES_MAX: Final = 4
-"""Nobody reads more reasons than this."""
+"""Give up this explanation if more sources than this each need a reason: it would be too long."""
 
 
 def tell_of_returns(
@@ -50,7 +51,7 @@ def tell_of_returns(
 
 @dataclass(frozen=True, slots=True)
 class _Return:
-    """An operation, ``seer``, that found a value after another one was there."""
+    """The explanation of why ``seer`` cannot have found its value after it was overwritten."""
 
     evidence: Sequence[Op]
     model: ValueModel

@@ -58,10 +58,10 @@ def tell_of_values(
 
 
 def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) -> str:
-    """Name the ops that can have left what ``op`` found; return "" if it found nothing.
+    """Name the ops that may have installed the value that ``op`` found; return "" if none did.
 
-    This is for an ``op`` that no order explains: whenever an order explains the other answers, none
-    of these ops is the last change before ``op``.
+    The result is a clause to append to the explanation of an impossible ``op``.  It says that no
+    order that explains the other answers has one of these ops as the last change before ``op``.
     """
     facts, acts = _Facts(ops, model), Acts(clock)
     if facts.seen(op) is None:
@@ -124,7 +124,7 @@ class _Tale:
         )
 
     def overwritten(self, op: Op) -> Told | None:
-        """Explain that another value was there between every source of the value and ``op``."""
+        """Explain a stale read: all writes of the value were overwritten before ``op`` began."""
         value = describe_seen(op)
         over = self.facts.sources_over(op)
         for other in sorted(self.evidence, key=lambda each: each.invoked):
@@ -200,7 +200,11 @@ class _Tale:
         )
 
     def both_at_once(self, one: Zone, other: Zone, model: ValueModel) -> Told:
-        """Explain that ``one`` was there throughout, so that ``other`` has no place."""
+        """Explain that the register would have had to hold two values at once.
+
+        It must have held the values of ``one`` for a whole interval, and the values of ``other``
+        fit neither before nor after that interval.
+        """
         ours, theirs = self._values_of(one, model), self._values_of(other, model)
         begun = (
             "the start"
@@ -271,7 +275,10 @@ class _Facts:
         return [each for each in self._installers.get(self.seen(op), []) if each is not op]
 
     def serving(self, op: Op) -> list[Op]:
-        """Return those installers whose value may still have been there for ``op`` to find."""
+        """Return the installers whose value ``op`` may have found.
+
+        If there are none, the result may be an overwritten or failed installer: see ``Sources.of``.
+        """
         if self._sources is None:
             self._sources = Sources(self._ops, self._model)
         return [self._ops[position] for position in self._sources.of(op)]

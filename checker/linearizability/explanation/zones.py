@@ -1,9 +1,9 @@
-"""Find when values were there for certain: the zones of Gibbons & Korach (1997).
+"""Find when a register certainly held a value: the zones of Gibbons & Korach (1997).
 
-A value that was installed once is there in one stretch of time.  The stretch has begun when the
-first operation on the value has ended, and has not ended when the last one begins.  Values
-linked by compare-and-sets follow each other without anything in between, so they share one
-stretch.
+A register holds a value that was installed once for one unbroken stretch of time.  That stretch
+begins no later than the earliest completion among the operations on the value, and ends no earlier
+than their latest invocation.  Values linked by compare-and-sets follow each other without anything
+in between, so they share one stretch.
 """
 
 from __future__ import annotations

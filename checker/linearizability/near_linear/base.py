@@ -2,10 +2,10 @@
 
 An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
 A history says more, since the operations of one process follow one another even where they touch
-in time. ``judge`` therefore runs the algorithm twice if some touch. The original times constrain
-the order too little, so a violation found with them is certain. Times spread out until the order of
-each process shows (``ties.spread``) constrain it too much, so a linearization found with them is
-certain. Anything else stays undecided.
+in time. ``judge`` therefore runs the algorithm twice if a process has such operations. The original
+times constrain the order too little, so a violation found with them is certain. The times from
+``ties.spread``, which moves touching operations apart, constrain the order too much, so a
+linearization found with them is certain. Anything else stays undecided.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Clash(NotLinearizable):
             operation that can have written what they saw, so the whole history has none either.
         core: The few rows among them that contradict each other, in the order in which ``hint``
             names them.
-        hint: The reason as a sentence without values or times, which explanations add.
+        hint: The reason as a general sentence; explanations add the values and times.
     """
 
     evidence: tuple[int, ...]

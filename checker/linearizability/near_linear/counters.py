@@ -93,9 +93,10 @@ def _codes(rows: Rows, initial: int | None) -> tuple[Int64s, Int64s, Int64s]:
 
 
 def _numbers(rows: Rows) -> tuple[Int64s, Int64s, Int64s]:
-    """Return by how much each row increments, the sum it answered, and 1 if both are integers.
+    """Return three arrays: each row's increment, its returned sum, and whether both are usable.
 
-    FOREVER stands for no answer.
+    An increment or sum is FOREVER if it is absent, not an integer, or too large.  The third array
+    is 0 in the last two cases, else 1.
     """
     values = [
         value if type(value) is int and abs(value) < _SUM_MAX else FOREVER for value in rows.values
@@ -121,7 +122,8 @@ def _answer(
 def _violation(rows: Rows, key: int, initial: int | None, code: int, core: list[int]) -> Clash:
     """Collect the evidence for a violation.
 
-    That is its core, all increments that can have happened before, and no more reads than needed.
+    The evidence is the contradicting rows (``core``), the increments that may have preceded them,
+    and no more reads than needed.
     """
     low, high = rows.span(key)
     named = [at for at in core if at >= 0]
@@ -229,7 +231,7 @@ def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):
 def _decide_key(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, amount, total, initial, unit, named, level
 ):
-    """Fill in the level of each row, and return a code.
+    """Decide one key: return a result code, and store each row's rank in the order in ``level``.
 
     Operations that saw the p-th sum are at level ``2 p``, increments from there to the next sum at
     ``2 p + 1``.

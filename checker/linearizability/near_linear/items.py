@@ -4,9 +4,10 @@ Queues, stacks and priority queues share these kernels. They match the operation
 with the one that took it out. So they need items that can be told apart. An array named ``items``
 has one column for each item and the rows ``PUT`` to ``TAKE_BY``.
 
-Example: 7 is put in during [0, 10] and taken during [4, 6]. It was there by time 6, since it was
-taken by then, and it was not taken before time 4. As 4 is earlier than 6, there is no moment at
-which 7 certainly was in the container: it may have been taken right after it was put in.
+Example: 7 is put in during [0, 10] and taken during [4, 6]. The put took effect by time 6, since
+the take had ended by then, and 7 was taken no earlier than time 4. As 4 is earlier than 6,
+there is no moment at which 7 certainly was in the container: it may have been taken right after it
+was put in.
 """
 
 from __future__ import annotations
@@ -60,8 +61,8 @@ def pair(  # type: ignore[no-untyped-def]
 
     Fill ``items`` in the order of the puts, ``empties`` with the takes that found nothing, and
     ``unsure`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
-    took, since they need not have happened. ``maker`` and ``taker`` are tables by value that must
-    hold -1, and are reset to -1 afterwards.
+    took, since they need not have happened. ``maker`` and ``taker`` are scratch arrays indexed by
+    value; they must be filled with -1, and are reset to -1 afterwards.
 
     Returns:
         A code for what was found, and the numbers of items, of empties and of unsure takes.
@@ -215,13 +216,13 @@ def moments_without(rows: Rows, items: Int64s, empties: list[int]) -> Int64s:
 
 
 def ops_there(rows: Rows, items: Int64s, empty: int) -> set[int]:
-    """Return puts and takes that prove that ``empty`` cannot have found nothing."""
+    """Return puts and takes that prove the container was never empty during the take ``empty``."""
     begin, end = int(rows.invoked[empty]), int(rows.completed[empty])
     return set(ops_of(items, covering(items, begin, end)))
 
 
 def covering(items: Int64s, begin: int, end: int) -> list[int]:
-    """Choose a few items, one of which certainly is there at any moment of ``begin..end``.
+    """Choose a few items that together keep the container non-empty throughout ``begin..end``.
 
     Raises:
         ValueError: The items leave a gap.

@@ -92,7 +92,7 @@ _NEVER: Final = -1
 
 
 def _integers(rows: Rows, numbers: Int64s) -> Int64s:
-    """Return the integer behind each number, ``_NO_INTEGER`` unless it is in 0..2**31 - 1."""
+    """Look up ``numbers`` in ``rows.values``; a value not in 0..2**31 - 1 gives ``_NO_INTEGER``."""
     used = np.unique(numbers)
     table = np.full(len(rows.values) + 1, _NO_INTEGER, dtype=np.int64)
     for number in used[used >= 0].tolist():
@@ -115,7 +115,7 @@ def _answer(rows: Rows, key: int, moment: Int64s, code: int, core: list[int]) ->
 
 
 def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clash:
-    """Collect the evidence for a violation: the sessions of all owners that held the lock then."""
+    """Collect the evidence for a violation at row ``at``: the ``_session`` of each owner in it."""
     if code == _UNHELD:
         mine = [other for other in _session(rows, key, at) if other <= at]
         return clash_of(set(mine), [at], _HINTS[code])
@@ -147,7 +147,11 @@ def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clas
 
 
 def _session(rows: Rows, key: int, at: int) -> list[int]:
-    """Return the calls of an owner around ``at`` between two moments when it held nothing."""
+    """Return the rows of the session that contains row ``at``.
+
+    A session is the calls of one owner from a moment when it holds no permit to the next such
+    moment.
+    """
     low, high = rows.span(key)
     mine = (rows.argument[low:high] == rows.argument[at]) & (rows.outcome[low:high] != FAILED)
     kind, many = rows.kinds(*_CALLS), _integers(rows, rows.expected)

@@ -67,7 +67,7 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     been blocked by the smaller one. Larger items block nothing. Takes that found nothing need a
     moment at which no item has to be there.
 
-    Cost: O(n log n), since moments that are no longer free are joined (``last_of``).
+    Cost: O(n log n), since blocked moments are skipped with a union-find structure (``last_of``).
     """
     rank = _ranks(rows)
     if rank is None:

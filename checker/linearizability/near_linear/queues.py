@@ -57,8 +57,8 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its FIFO queue are linearizable.
 
     The algorithm covers histories in which each item that came out went in once. There may be
-    takes that found nothing and indeterminate puts. There may also be indeterminate takes, unless
-    both they and takes that found nothing matter.
+    takes that found nothing and indeterminate puts. There may also be indeterminate takes, but
+    together with takes that found nothing they may leave the key undecided.
 
     Correctness: A queue orders items in the same way by their puts and by their takes, so one item
     precedes another if its put or its take does. Either of the two is an interval order: given a <
@@ -67,8 +67,8 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     need a moment at which no item has to be there. Such a moment divides the items into those that
     are gone and those to come, and no precedence runs backward over it. If an item was never seen
     to leave, but one behind it was, an indeterminate take must have taken it, invoked before the
-    first take of an item behind it had ended. The most urgent items get the earliest of these
-    takes.
+    first take of an item behind it had ended. The items with the earliest such deadlines get the
+    earliest of these takes.
 
     Cost: O(n log n).
     """
@@ -124,8 +124,9 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
     """Find the items that must have left although no answer shows it.
 
     ``found_nothing``, shape (2, m), has the invocations and completions of takes that found
-    nothing. Return the items, the most urgent first, the time by which each must have left, and
-    what shows it: an item behind it that was taken, or -1 for a take that found nothing.
+    nothing. Return three lists, sorted by deadline: the items, the deadline by which each must have
+    left, and the reason for that deadline: an item behind it that was taken, or -1 for a take that
+    found nothing.
     """
     gone = np.flatnonzero(items[TAKE] >= 0)
     shows = np.concatenate((gone, np.full(found_nothing.shape[1], -1)))

@@ -1,9 +1,10 @@
 """Decide whether a register is linearizable, if each value that was seen was installed only once.
 
 The operations on one value form a *zone*, from the first completion to the last invocation among
-them. If it begins before it ends, the register must hold the value all that time; otherwise some
-moment in between is enough. The history is wrong if each of two zones has to precede the other. A
-compare-and-set joins the zones of the value that it replaced and the value that it installed.
+them. If that completion precedes that invocation (a *forward* zone), the register must hold the
+value all the time between them; otherwise (a *backward* zone) one moment between them is enough.
+The history is wrong if each of two zones has to precede the other. A compare-and-set joins the
+zones of the value that it replaced and the value that it installed.
 
 Example: write 1 in [0, 10], write 2 in [20, 30], read 1 in [40, 50]. The register must hold 1 from
 time 10 to time 40, which leaves no moment for the 2.
@@ -74,7 +75,7 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     If nobody saw what an indeterminate operation installed, it can be left out. Otherwise it did
     happen, and so did whatever installed the value that it found.
 
-    Cost: O(n log n), and O(n) but for a binary search per value.
+    Cost: O(n log n), for one binary search per value; all else is O(n).
     """
     kind, first = rows.kinds("read", "write", "cas"), rows.number_of(initial)
     if rows.keys == 1 and _is_ambiguous(rows, kind, first):
@@ -93,9 +94,10 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 
 
 def _is_ambiguous(rows: Rows, kind: Int64s, first: int) -> bool:
-    """Return whether the kernel would answer ``_TWICE``, without waiting for it to be compiled.
+    """Return whether a value that was seen may have been installed twice (the code ``_TWICE``).
 
-    Return False if the kernel has another reason to refuse the history.
+    This test avoids compiling the kernel only to get that code.  Return False if the kernel has
+    another reason to refuse the history.
     """
     seeing = (rows.outcome == OK) & (kind != _WRITE)
     if (kind < 0).any() or (rows.result[seeing] < 0).any():
@@ -209,7 +211,8 @@ def _index(  # type: ignore[no-untyped-def]
 ):
     """Note for each value which operations installed, replaced and saw it, in ``scratch``.
 
-    Return ``_FINE`` if each value was installed at most once and replaced at most once.
+    Return ``_FINE`` if each value that was seen was installed exactly once, and replaced by at most
+    one compare-and-set.
     """
     seen, maker, makers = scratch[_SEEN], scratch[_MAKER], scratch[_MAKERS]
     claim, earliest, latest = scratch[_CLAIM], scratch[_EARLIEST], scratch[_LATEST]
@@ -279,11 +282,12 @@ def _walk(  # type: ignore[no-untyped-def]
 ):  # fmt: skip
     """Check the order within each chain of values; note its zone at its last invoked row.
 
-    Each row has a column in ``zones``. At the last row of a chain, ``zones[0]`` is the row
-    completed first (-1 for the chain of the initial value, -2 where no chain ends), ``zones[1]``
-    the beginning of the zone, and ``zones[2]`` the write that the chain begins with (-1 for the
-    initial value). At a row that installed a value, ``zones[3]`` is the first write of its chain
-    and ``zones[4]`` its position there.
+    A chain is a write (or the initial value), the compare-and-sets that build on it, and the reads
+    of their values. Each row has a column in ``zones``. At the last row of a chain, ``zones[0]`` is
+    the row completed first (-1 for the chain of the initial value, -2 where no chain ends),
+    ``zones[1]`` the beginning of the zone, and ``zones[2]`` the write that the chain begins with
+    (-1 for the initial value). At a row that installed a value, ``zones[3]`` is the first write of
+    its chain and ``zones[4]`` its position there.
     """
     seen, claim = scratch[_SEEN], scratch[_CLAIM]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]

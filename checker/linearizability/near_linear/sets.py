@@ -67,9 +67,10 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     latest invocation among those that must not come after it.
 
     If there are removals but no reads of the whole set, each element is a set of its own (Horn &
-    Kroening, FORTE 2015). Consider the operations that added, found or removed it. If it has to be
-    there at all, then strictly between the first completion and the last invocation among them. An
-    operation that did not find it needs a moment outside of that.
+    Kroening, FORTE 2015). Consider the operations that added, found or removed it. The element must
+    be in the set strictly between the first completion and the last invocation among them; this
+    interval may be empty. An operation that did not find the element needs a moment outside that
+    interval.
 
     Cost: O(n log n + the elements of the distinct sets read).
     """
@@ -328,9 +329,10 @@ def _sort_out(  # type: ignore[no-untyped-def]
 ):  # fmt: skip
     """Note who added, found and missed each element, and fill in the level of each operation.
 
-    The set at place p is the first to show the additions at level ``2 p``, and its reads are at
-    level ``2 p + 1``. Other additions that happened are above them all, and an even higher number
-    means that the row has no level. Return a code, and the number of distinct sets.
+    A level is a rank in the required order. Additions first shown by the p-th smallest set read get
+    level ``2 p``, and the reads of that set ``2 p + 1``. Other additions that happened get the next
+    level after all these, and an even higher number means that the row has no level. Return a code,
+    and the number of distinct sets.
     """
     adder, found, missed = by_value[0], by_value[1], by_value[2]
     sets = 0

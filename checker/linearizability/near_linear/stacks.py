@@ -115,12 +115,13 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
 
 
 def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
-    """Arrange the items, and return those for which there is no order.
+    """Find an order of pushes and pops, or a group of items that has no such order.
 
     Returns:
         The steps in order, ``item + 1`` where an item goes in and ``-1 - item`` where it comes
-        out; the items of a piece without a bottom; and for each step that puts an item into an
-        empty stack the moment from which the stack must hold something (START for other steps).
+        out; a group of items of which none can be at the bottom (empty on success); and for each
+        step that puts an item into an empty stack the moment from which the stack must hold
+        something (START for other steps).
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -199,12 +200,12 @@ def _held(items, many):  # type: ignore[no-untyped-def]
 
 @jit
 def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
-    """Take a stack apart, from the bottom up.
+    """Order the pushes and pops by repeatedly removing an item that can be at the bottom.
 
-    ``items`` comes from ``_held``; row PUT becomes -1 for finished ones. Fill ``steps`` and
-    ``since`` as ``_unstacked`` returns them. Return the number of steps, and the bounds of a piece
-    without a bottom, if any. A piece is a range of items. It splits before an item whose beginning
-    no other item covers.
+    ``items`` comes from ``_held``; row PUT becomes -1 for removed items. A *piece* is a range of
+    items. It is split before an item if no earlier item must still be on the stack at that item's
+    PUT_BY. Fill ``steps`` and ``since`` as ``_unstacked`` returns them. Return the number of steps,
+    and the bounds of a piece in which no item can be at the bottom (0, 0 if there is none).
     """
     many = items.shape[1]
     covered = np.zeros(many + 1, dtype=np.int64)

@@ -113,7 +113,11 @@ class _Key:
         return None
 
     def _explain(self, text: str, reader: int) -> Answer[Clash] | None:
-        """Note how a text that was read was made; return an answer if that is not certain."""
+        """Record which write and appends produced the text that row ``reader`` read.
+
+        Return None on success, ``Undecided`` if that is ambiguous, or a ``Clash`` if it is
+        impossible.
+        """
         whole = text
         while text != self._initial and text not in self._made:
             writer = self._makers[_WRITE].get(text)
@@ -158,7 +162,7 @@ class _Key:
         return clash_of(evidence, clash.core, clash.hint)
 
     def of_register(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
-        """Yield the calls of a register: row, function, argument, expected value, result."""
+        """Yield each op as a register call: row, function, argument, expected value, result."""
         for row in self._rows:
             text = self._text.get(row)
             if self._kind[row] == _READ:

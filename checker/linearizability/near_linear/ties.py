@@ -64,7 +64,7 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
 
 @jit
 def _levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
-    """Fill in at which step of its moment each operation begins.
+    """Fill ``level`` with the step of each invocation: its rank among events at the same time.
 
     Even steps are invocations, odd ones completions. Return for each key whether any operation on
     it begins later than at step 0.

@@ -23,7 +23,7 @@ NOWHERE: Final = 2**40
 
 @inner_jit
 def tree_of(numbers):  # type: ignore[no-untyped-def]
-    """Return a tree of greatest numbers; places past the end hold START."""
+    """Return a segment tree for range maxima; unused leaves hold START."""
     size = 1
     while size < numbers.size:
         size *= 2
@@ -36,7 +36,7 @@ def tree_of(numbers):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def put(tree, at, number):  # type: ignore[no-untyped-def]
-    """Replace one number in a tree of greatest numbers."""
+    """Replace one number in a tree made by ``tree_of``."""
     at += tree.size // 2
     tree[at] = number
     at //= 2
@@ -69,7 +69,7 @@ def greatest(tree, low, high):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
-    """Return a tree of least numbers, and for each entry what was added to all numbers below it.
+    """Return a segment tree for range minima, and an array for its lazy range additions.
 
     An addition is noted at the topmost entries that it covers; the entries below do not change.
     """
@@ -127,7 +127,7 @@ def first_zero(tree, delta):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def last_of(following, at):  # type: ignore[no-untyped-def]
-    """Return the end of the chain that begins at ``at``; an end is followed by itself.
+    """Follow the links in ``following`` from ``at``; return the entry that links to itself.
 
     Afterwards every link points straight to the end, so that long chains are walked only once.
     """

@@ -3,7 +3,7 @@
 Two facts spare the search most of its work where values are unique:
 
 1. A value that only one operation installs does not come back.  So a configuration is dead if it
-   leaves that value while an answered operation still has to find it.
+   overwrites that value while an answered operation still has to find it.
 2. A write whose value nobody needs can hide: right before another write, it changes nothing for
    anyone.  So whenever a write is linearized, all open writes of this sort are linearized just
    before it.  Nothing is lost: an operation between such a write and the next one would have to

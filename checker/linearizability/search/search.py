@@ -14,8 +14,8 @@ small:
    change no state, and everything before them is linearized already.
 3. Indeterminate operations with equal calls are interchangeable, so they are counted.  One that
    would not change the state is not used.
-4. A configuration that used less and owes less than another can do all that the other can, if
-   they have the same state and the same mutators done.  Only the least ones are kept.
+4. Take two configurations with the same state and mutators done.  If the *owed* and *used*
+   operations of one are subsets of the other's, only that one, the *least*, is kept.
 5. For a ``ValueModel``, ``look_ahead`` drops configurations that contradict later answers.
 """
 
@@ -164,7 +164,7 @@ def search(
 
 
 def _relevant(ops: Sequence[Op], model: Model[State]) -> list[Op]:
-    """Return the ops that can matter: all answered ones, and optional ones that may be noticed."""
+    """Return the answered ops, and the indeterminate ones whose effect may be noticed."""
     certain = [op for op in ops if isinstance(op.outcome, Ok)]
     optional = [
         op
@@ -177,7 +177,7 @@ def _relevant(ops: Sequence[Op], model: Model[State]) -> list[Op]:
 
 
 def _noticed(certain: Sequence[Op], optional: Sequence[Op], model: ValueModel) -> list[Op]:
-    """Return the optional ops whose value was seen, or is needed by another one of these."""
+    """Return the indeterminate ops whose value was seen, or is needed by another such op."""
     seen = {model.needs(op.call, op.outcome) for op in certain if isinstance(op.outcome, Ok)}
     installers: dict[Hashable, list[Op]] = {}
     for op in optional:
@@ -433,7 +433,7 @@ class _Search(Generic[State]):
         return True
 
     def _covers(self, better: _Entry, worse: _Entry) -> bool:
-        """Return whether ``better`` owes and used no more than ``worse``, kind by kind."""
+        """Return whether ``better`` makes ``worse`` redundant, by rule 4."""
         if better.owed & ~worse.owed:
             return False
         # One subtraction compares all lanes: a guard bit survives where its lane needed no borrow.

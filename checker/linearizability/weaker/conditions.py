@@ -23,7 +23,7 @@ from hearsay.histories.op import Nanos
 class Condition(Enum):
     """A condition that a history can be checked for instead of linearizability.
 
-    All but the first are for models with values: registers.
+    All but ``SEQUENTIAL`` apply only to registers.
     """
 
     SEQUENTIAL = "sequential"

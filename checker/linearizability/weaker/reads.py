@@ -198,7 +198,10 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
 
 
 def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
-    """Return the earlier read that saw something later than ``op``, and note what ``op`` saw."""
+    """Return an earlier read of the same process that saw a newer value than ``op``, or None.
+
+    If there is none, update ``newest`` with the value that ``op`` saw.
+    """
     value = writes.seen(op)
     sources = writes.sources(op)
     once = len(sources) + writes.is_initial(op) == 1

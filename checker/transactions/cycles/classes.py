@@ -92,8 +92,8 @@ G_SINGLE: Final = CycleClass(
     name="G-single", first=RW, steps=(_all(_DEPENDS, 0),), extra=(0,), accepts=(0,)
 )
 G_NONADJACENT: Final = CycleClass(
-    # States: there was one rw edge, and it was the last edge (0) or not (1); there were several,
-    # and the last edge was one (2) or not (3).
+    # States 0 and 1: one rw edge so far. States 2 and 3: several.
+    # In states 0 and 2 the last edge was rw, so the next one must not be.
     name="G-nonadjacent",
     first=RW,
     steps=(
@@ -106,7 +106,8 @@ G_NONADJACENT: Final = CycleClass(
     accepts=(3,),
 )
 G2_ITEM: Final = CycleClass(
-    # States: the last edge was the first rw (0), no rw (1), another rw (2); two were adjacent (3).
+    # States: 0, just after the first rw edge; 1, after an edge other than rw; 2, just after a later
+    # rw edge; 3, two rw edges in a row have been seen.
     name="G2-item",
     first=RW,
     steps=(

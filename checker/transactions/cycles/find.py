@@ -52,8 +52,8 @@ _SEARCHES: Final = 50
 """Roughly how often all searches together go through the cyclic part of a graph."""
 
 _WORK_MAX: Final = 30
-"""Once an anomaly is proven, all edges are looked at this often at most, to find a shorter cycle
-or another one."""
+"""The work allowed for finding shorter or further cycles of a proven anomaly, measured in passes
+over the edges."""
 
 _WORK_UNLIMITED: Final = 1 << 55
 
@@ -228,7 +228,10 @@ class _Hunt:
         return not frozenset(RULES_OUT[kind.name]) <= frozenset(so_far)
 
     def _candidates(self, kind: CycleClass, extras: Sequence[int]) -> Int64s:
-        """Return edges to begin with, if and only if this class or a worse one has a cycle."""
+        """Return the edges from which to search for cycles of class ``kind``.
+
+        If there are any, the graph has a cycle of this class or of a more severe one.
+        """
         region = self._region
         depends = (WW, WW_INFERRED, WR, *extras)
         match kind.name:
@@ -364,7 +367,7 @@ _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
 
 
 def _simplest(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Cut a closed walk so that it visits no transaction twice, and keep its name if possible."""
+    """Reduce a closed walk to a simple cycle, of the same class of anomaly if possible."""
     wanted = name_of(steps)
     while True:
         seen: dict[int, int] = {}

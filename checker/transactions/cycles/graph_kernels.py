@@ -4,7 +4,7 @@ They find strongly connected components, decide which edges a cycle can be close
 the shortest cycle that an automaton (``classes.CycleClass``) accepts.
 
 Example: two transactions missed each other's writes, so there is an rw edge from 0 to 1 and one
-back. ``walk_home`` starts with the first, finds the second at node 1, and is home after 2 edges if
+back. ``walk_home`` starts with the first, finds the second at node 1, and closes the cycle if
 the automaton is that of G2-item. The automaton of G-single forbids a second rw edge, so there is no
 cycle.
 """
@@ -114,7 +114,7 @@ def closing(
             order (of the components) come first.
         from_edges: The candidates.
         reach: Room for one word per node.
-        closes: One flag for each candidate, which is written.
+        closes: Output; set to 1 for each candidate that lies on such a cycle.
     """
     for begin in range(0, len(from_edges), 62):  # 62 searches share one word, with a bit each.
         end = min(begin + 62, len(from_edges))
@@ -149,14 +149,15 @@ def walk_home(
 ) -> tuple[int, int, int]:
     """Find a shortest cycle that begins with edge ``first`` and that an automaton accepts.
 
-    The rows of ``edges`` are source, target, kind and key. The search is breadth first over
-    places, numbered ``node * states + state``. An edge of kind c leads from state s to
-    ``table[s, c]``, or nowhere if that is -1. Column ``SAME_KEY``, if there is one, is for ww
-    edges on the key of the first edge. The walk begins in state 0. Edges out of auxiliary nodes
-    have no length. Return the place where it ends (-1 if no cycle is as short as ``length_max``),
-    how many edges were looked at, and how many places were written in ``way``, which ``queues[2]``
-    lists. ``way`` holds the distance of each place and the ``edge * states + state`` that led
-    there, -1 at the first.
+    The search is breadth first over *places*: pairs of a node and a state of the automaton,
+    numbered ``node * states + state``. It begins in state 0. The rows of ``edges`` are source,
+    target, kind and key. Edges out of auxiliary nodes have length 0.
+    An edge of kind c leads from state s to ``table[s, c]``, or is forbidden if that is -1. Column
+    ``SAME_KEY``, if there is one, is for ww edges on the key of the first edge.
+    For each place p that is reached, ``way[0, p]`` is set to its distance and ``way[1, p]`` to the
+    ``edge * states + state`` that led to it (-1 at the start). ``queues[2]`` lists these places.
+    Return the place where the cycle ends (-1 if none is as short as ``length_max``), the number of
+    edges examined, and the number of places reached.
     """
     states, same_key = table.shape[0], table.shape[1] > SAME_KEY
     distance, parent = way[0], way[1]
@@ -193,7 +194,7 @@ def walk_home(
                     continue
                 distance[there] = level + step
                 parent[there] = e * states + state
-                if step == 0:  # It is as far away as u, so its turn comes in this round.
+                if step == 0:  # v is at the same distance as u, so visit it in this round.
                     here[waiting] = there
                     waiting += 1
                 else:

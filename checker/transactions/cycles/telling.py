@@ -31,10 +31,10 @@ def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
 
 
 def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
-    """Return a cycle in which everything is needed, and whose end contradicts what comes before.
+    """Return ``cycle``, shortened and rotated so that it is easy to explain.
 
-    It rules out every model that ``cycle`` does. Its last step is a write that was missed, if it
-    has one. Equal cycles begin with the same transaction.
+    The result rules out every model that ``cycle`` does. It ends with an rw edge (a missed write),
+    if it has one. Equal cycles begin with the same transaction.
     """
     if cycle.name.endswith(("-process", "-realtime")):
         cycle = Cycle(cycle.name, _joined(cycle.steps))

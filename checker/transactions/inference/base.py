@@ -181,7 +181,10 @@ def find_lost_updates(columns: TxnColumns, writes: WriteIndex, external: UInt8s)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fans:
-    """Many-to-many relations: each source comes before all targets of its slot.
+    """Many-to-many dependencies between transactions, in groups called *slots*.
+
+    Each source of a slot comes before all targets of that slot. For example, the readers of a
+    version (sources) come before the transactions that overwrote it (targets).
 
     Attributes:
         source_slot, source_txn, source_kind: The slot and transaction of each source, and the kind

@@ -26,7 +26,7 @@ from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
 
 
 def infer_from_lists(columns: TxnColumns) -> Inferred:
-    """Infer dependencies and anomalies of single reads.
+    """Infer the dependencies between transactions, and find reads that are wrong by themselves.
 
     Cost: O(n) time and memory in the size of the columns.
     """

@@ -107,10 +107,10 @@ def link_register_reads(
 ) -> tuple[int, int, int]:
     """Add wr edges; list readers, and writes that replaced what their transaction had read.
 
-    The read may also have followed the transaction's own write. A *slot* is the number of a
-    version, or ``versions`` plus the key for the state before all writes. Return the numbers of
-    edges, of sources (slot, reader), and of targets (slot, the version that its reader wrote
-    instead).
+    That read may itself follow a write by the same transaction. A *slot* identifies a state of a
+    register: a version's number, or ``versions + k`` for the initial state of key k. Return the
+    numbers of edges, of sources (slot, reader), and of targets (slot, the version with which a
+    reader overwrote it).
     """
     edges = 0
     sources = 0
@@ -146,7 +146,7 @@ def link_register_reads(
                 if key[later] == key[m]:
                     if f[later] == WRITE:
                         replaced = argument[later]
-                    elif replaced < 0:  # The next read of the key is nearer to the write.
+                    elif replaced < 0:  # Any later write is paired with this later read instead.
                         break
             if replaced >= 0 and replaced != slot:
                 target_slot[targets] = slot

@@ -52,7 +52,7 @@ class _Successions:
 
 
 def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = None) -> Inferred:
-    """Infer dependencies and anomalies of single reads.
+    """Infer the dependencies between transactions, and find reads that are wrong by themselves.
 
     Cost: O(n log n) in the size of the columns, times the concurrency if options are set.
     """
@@ -308,7 +308,7 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
 
 
 def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successions:
-    """Return where two transactions each replaced a version of the other, in one key.
+    """Return the successions in which two transactions overwrote each other's writes to a key.
 
     One version was then written between two versions of the other transaction, no matter which are
     read. That is a cycle of writes, which no isolation level allows.

@@ -158,8 +158,8 @@ class Orders:
     def _cycles_tell(self, demand: Demand) -> bool:
         """Return whether lists reveal enough for cycles alone to decide this demand.
 
-        Only the order of two appends that nobody saw is open. It matters only if two transactions
-        may not write one key at the same time.
+        Only the order of appends that nobody saw is unknown. It matters only if the model forbids
+        concurrent writes to a key, as snapshot isolation does.
         """
         if demand.by == "snapshot":
             unseen = self._accesses.key[~self._accesses.placed]

@@ -27,15 +27,15 @@ from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
 _PATIENCE: Final = 8
-"""A blocked write waits for its readers rather than going first, unless they are this many times
-further away (in the order that is tried) than the current version."""
+"""A blocked write can wait for the readers of the current version, or move before that version's
+writer. It waits unless that would shift it in the order more than this many times as far."""
 
 _ASKED_MAX: Final = 10_000
-"""At most this many nodes are looked at to find out whether a blocked one waits for itself."""
+"""The most nodes that one search for a deadlock visits."""
 
 
 def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run: Any) -> bool:
-    """Return whether an order was found; if not, there may be one all the same.
+    """Return whether executing the transactions finds an order; False does not rule one out.
 
     Args:
         polygraph: The transactions.
@@ -57,8 +57,8 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
         size = run.circle(plan, state, blocked, _ASKED_MAX, asker, queue, found)
         turned = _turned(plan, state, found[:size] if size else np.array([blocked]))
         if not size:
-            # It can wait for the readers, or go before the current version. Do whatever changes the
-            # order less.
+            # There is no deadlock: the blocked write can wait for the readers, or move before the
+            # current version. Waiting is preferred (see _PATIENCE).
             early, late = turned[0]
             wait = run.last_reader(plan, state, blocked) - plan.rank[blocked]
             if early < 0 or _PATIENCE * abs(plan.rank[late] - plan.rank[early]) >= wait:
@@ -88,7 +88,7 @@ def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, 
 
 
 def _learn(plan: Executable, state: State, before: int, after: int) -> None:
-    """Note that one node comes before another one, which is not executed."""
+    """Record that node ``after``, which is not yet executed, must wait for node ``before``."""
     number = state.count[LINKS]
     state.link[number] = before, after
     state.next_after[number], state.link_after[before] = state.link_after[before], number

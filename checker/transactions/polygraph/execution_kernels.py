@@ -21,7 +21,7 @@ CURSOR: Final = 0
 DONE: Final = 1
 BLOCKED: Final = 2
 LINKS: Final = 3
-"""The places of ``State.count``."""
+"""The indices into ``State.count``."""
 
 
 class Executable(NamedTuple):
@@ -66,8 +66,8 @@ class State(NamedTuple):
         ready: Per rank, whether the node can be executed.
         place: Per node, when it was executed, or -1.
         log: The nodes as they were executed.
-        blocked: The nodes that only a key keeps from being executed.
-        obstacle: Per node that key, or -1.
+        blocked: The nodes whose predecessors are executed, but which must wait to write a key.
+        obstacle: Per node the key that blocks it, or -1.
         current: Per key the current entry.
         previous: Per entry the one that it replaced.
         waiting: Per key, how many transactions have yet to read the current entry.
@@ -167,7 +167,7 @@ def advance(plan: Executable, state: State) -> Any:
 def circle(
     plan: Executable, state: State, u: int, most: int, asker: Array, queue: Array, found: Array
 ) -> Any:
-    """Find out whether a blocked node waits for itself.
+    """Find out whether the blocked node ``u`` is deadlocked: on a cycle of waiting nodes.
 
     Write the blocked nodes of such a cycle into ``found`` and return how many there are.
 

@@ -17,10 +17,11 @@ from hearsay.checker.transactions.words import Words, listed
 from hearsay.histories.txn_columns import WRITE
 
 _TOTAL: Final = ("serial", "snapshot")
-"""Demands for an order of all transactions, not only of writes."""
+"""The values of ``Demand.by`` that require an order of all transactions, not only of writes."""
 
 Moment = tuple[int, int]
-"""A transaction, and 0 when it begins or 1 when it commits (0 if that is the same)."""
+"""A pair (transaction, 0 for its start or 1 for its commit). The second number is always 0 if the
+model treats start and commit as one instant."""
 
 
 class _Entry(NamedTuple):
@@ -111,7 +112,7 @@ class Reasons:
         self._take_clients(without)
 
     def lines(self) -> tuple[str, ...]:
-        """Return the steps to a contradiction, or nothing if finding one takes guessing."""
+        """Return the lines that derive a contradiction, or () if that would need backtracking."""
         pairs = [pair for pair in combinations(self._readers, 2) if pair[0].key == pair[1].key]
         progress = True
         while progress:

@@ -19,7 +19,7 @@ Array = Any
 NOTHING: Final = 0
 WRITES: Final = 1
 ALL: Final = 2
-"""The events that must have one order, on which everybody agrees."""
+"""What a model requires to be totally ordered: nothing, the writes, or all transactions."""
 
 
 def sort(start: Array, order: Array, dst: Array, degree: Array, sequence: Array) -> int:
@@ -169,7 +169,7 @@ def deduce(
     known: Array,
     order: Array,
 ) -> int:
-    """Do the same as ``prune`` for a few transactions, whose order is a table.
+    """Do the same as ``prune`` for a few transactions, whose order is an adjacency matrix.
 
     Return how many steps were added to ``order``, or -1 if for two entries neither order is
     possible.

@@ -1,5 +1,7 @@
 """Represent which transactions each transaction knew of, and find writes that it missed.
 
+A transaction *knows of* those whose writes must be visible to it; see ``visibility``.
+
 There are two representations. ``Bits`` takes a bit for each pair of transactions. ``Clocks`` takes
 a number for each transaction and each chain of transactions (``visibility_kernels``), so it is
 small if few clients made many transactions. Both are computed in blocks that fit into memory.
@@ -172,7 +174,9 @@ class Clocks:
 
 
 def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) -> Pairs:
-    """Return the pairs that follow if each transaction knew only of those whose writes it read.
+    """Return the pairs (earlier, later) of writers of a key that read atomicity implies.
+
+    Under that model a transaction knows of those whose writes it read, but not transitively.
 
     Args:
         accesses: The reads and writes of the transactions.

@@ -23,13 +23,13 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""Roughly how many parts are examined; with large parts numba is worth its start-up time."""
+"""Roughly how many subsets of a history are checked; used to decide whether to start numba."""
 
 _FOLLOWED_MAX: Final = 6
 """A person can follow a proof with this many transactions."""
 _PRIME: Final = 1009
 _FACTORS: Final = (541, 547, 557, 563)
-"""Factors that shuffle the transactions: each row is multiplied by one, modulo ``_PRIME``."""
+"""Each factor gives one shuffle of the transactions: sorted by ``row * factor % _PRIME``."""
 
 Infer = Callable[[TxnColumns], Inferred]
 
@@ -102,7 +102,7 @@ def no_order(
 
 
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
-    """Return few transactions that fail together, beginning with those that are ``near``.
+    """Return a small set of transactions for which ``fails`` is true, searching ``near`` first.
 
     Which ones are found depends on the order in which they are tried. If more than
     ``_FOLLOWED_MAX`` are found, the surrounding transactions are tried, too, in several other

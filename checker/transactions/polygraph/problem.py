@@ -30,8 +30,8 @@ class Accesses:
         txns: Number of transactions, including that one.
         writer: Shape (e,), the transaction that wrote each version (an *entry*), ascending by key.
         key: Shape (e,), the key of each entry.
-        placed: Shape (e,), whether reads reveal its place among all entries that are placed; those
-            that are not come after these.
+        placed: Shape (e,), whether a read of a list reveals the entry's position. A key's other
+            entries come after its placed ones.
         reader_from, reader: Per entry the other transactions that read it.
         write_from, write: Per transaction the entries that it wrote, ascending.
         read_from, read: Per transaction the entries of others that it read, ascending.
@@ -52,6 +52,8 @@ class Accesses:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Polygraph:
     """The accesses of transactions, and which of their moments are known to come before which.
+
+    A *moment* is the start or the commit of a transaction.
 
     Attributes:
         nodes: Number of moments and auxiliary nodes.

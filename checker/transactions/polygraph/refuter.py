@@ -1,4 +1,4 @@
-"""Refute parts of a history, to find the few transactions that already have no order."""
+"""Check subsets of a history, to find a few transactions that by themselves have no valid order."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NO
 
 
 class TransactionRefuter:
-    """Tells which transactions on registers contradict a demand, unless that takes guessing.
+    """Proves, without backtracking, that transactions on registers cannot satisfy a ``Demand``.
 
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
     that may decide other pairs. This is what ``explain.Reasons`` says in words.
@@ -43,7 +43,7 @@ class TransactionRefuter:
         source = np.repeat(accesses.writer, np.diff(accesses.reader_from))
         self._read[source, accesses.reader] = 1
         self._known = self._read.copy()
-        self._known[-1, :-1] = 1  # The state before all writes.
+        self._known[-1, :-1] = 1  # Every transaction knows of the initial state.
         if PROCESS not in demand.without:
             same = columns.process[:, None] == columns.process
             self._known[:-1, :-1] |= np.triu(same, 1)

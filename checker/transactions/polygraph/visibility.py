@@ -73,8 +73,8 @@ def knows_no_better(
         return _fit(polygraph, [overwritten_at_once(accesses, processes, run)], run)
     chains = chains_of(inferred, run)
     if chains.count and chains.count * CHAINED_FROM <= accesses.txns:
-        # Suppose first that each transaction knew of all earlier ones of its client. If nothing
-        # contradicts that, nothing contradicts knowing less.
+        # Suppose first that each transaction knew of all earlier ones of its client. A history
+        # that passes this stricter check also passes the exact one.
         later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
         client = chains.previous[later], later
         clocks = Clocks(accesses, chains, *_joined([read, client]), run)

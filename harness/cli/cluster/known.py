@@ -31,7 +31,7 @@ def known_cluster(configuration: Path | None, data: Path) -> Configuration:
 
 
 def secured(known: Configuration, *newcomers: str) -> Security | None:
-    """Make the certificates that are missing; return those of clients, or ``None`` without TLS."""
+    """Create missing certificates; return the clients' TLS settings, or ``None`` without TLS."""
     if known.tls is None:
         return None
     served = filter(None, (known.gateway, *known.metrics.values()))

@@ -70,7 +70,7 @@ def remove(name: str, configuration: Path | None, data: Path) -> ExitCode:
 
 
 def transfer(name: str | None, configuration: Path | None, data: Path) -> ExitCode:
-    """Make node ``name`` the leader; ``None`` means the node that is best prepared.
+    """Make node ``name`` the leader; with ``None``, the current leader picks its successor.
 
     Raises the same errors as ``add``.
     """
@@ -118,10 +118,11 @@ def _conclude(answer: Results | Unavailable | Lost, success: str) -> ExitCode:
 def _newcomer(
     node: NodeId, known: Configuration, data: Path, address: str, metrics: str
 ) -> NodeSpec:
-    """Return how to start ``node``: at its earlier address if it ran before, else at the one in
-    the configuration, else at ``address``.
+    """Return the specification with which to start ``node``, which is being added to the cluster.
 
-    If the other nodes serve metrics, so does this one, at an address chosen in the same way.
+    A node that ran before keeps its address. Otherwise it gets the one in the configuration or, if
+    there is none, ``address``. If the other nodes serve metrics, so does this one, at an address
+    chosen in the same way.
     """
     earlier = data / node / FILE_NAME
     address = known.addresses.get(node, address)

@@ -65,7 +65,7 @@ def part_around(
 def _part(
     history: History, ops: frozenset[int], op: int | None, at: int | None, within_ms: float
 ) -> Part | None:
-    """Return the part around the operation ``op`` and the time ``at``, as far as they are known."""
+    """Return the part around the operation ``op`` and the time ``at``; ``None`` without either."""
     times = [] if at is None else [at]
     if op is not None:
         times += [history.op(op).invoked, _end(history, op)]

@@ -221,7 +221,7 @@ def _verdicts(
 
 
 def _only_initial(history: History, question: Question) -> str:
-    """Return why nothing but the initial contents would be judged, or "" if something else is."""
+    """Return why the history observes nothing beyond its initial contents; "" if it does."""
     if not history.observations():
         return "no operation saw anything, except for the contents that --initial gives"
     if question.is_initial_seen and tells_only_beginning(history):

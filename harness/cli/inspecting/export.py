@@ -60,7 +60,7 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
 
 
 def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Prepare:
-    """Return how to prepare a text format, whose pieces ``make`` yields; ``end`` follows each."""
+    """Return the ``Prepare`` of a text format: it writes each piece from ``make``, then ``end``."""
 
     def prepare(source: LoadedHistory) -> Write:
         pieces = make(source)

@@ -73,7 +73,7 @@ class StatusLine:
             self._say(self._now(), self._doing())
 
     def _doing(self) -> str:
-        """Return what the run does now, and how much longer that may take after the main phase."""
+        """Return the current phase in words and, except for the main phase, its remaining time."""
         if self._phase is None:
             return "starting the cluster"
         if self._phase is Phase.MAIN or self._phase_over == FOREVER:

@@ -143,7 +143,7 @@ class SeedTotals:
         return ", ".join(f"{number:,} {verdict}" for verdict, number in self.verdicts.items())
 
     def discoveries(self) -> tuple[int, int]:
-        """Return how many seeds make up the last tenth, and how many new states they found."""
+        """Return the size of the last tenth of the seeds, and how many new states it reached."""
         last = sorted(self.seeds)[-max(1, len(self.seeds) // 10) :]
         return len(last), sum(seed >= last[0] for seed in self.first.values())
 

@@ -1,8 +1,8 @@
-"""The state of a whole cluster between two conversations, in a form without names.
+"""The state of a whole cluster between two search steps (conversations), without node names.
 
-A node refers to others only if it leads: it remembers what it has heard from each. Here this is
-stored with the node that was heard, under the leader's term, because no two nodes lead in one term.
-So the names and numbers of nodes do not matter: a cluster is the multiset of its members.
+Only a leader's state refers to other nodes: it holds the latest report of each. Here a report is
+stored with the node that sent it, under the leader's term, which identifies the leader. So a
+cluster is a multiset of node states, and clusters that differ only in their names are equal.
 """
 
 from __future__ import annotations
@@ -59,8 +59,8 @@ def simplified(members: Sequence[CensusNode]) -> list[CensusNode]:
     """Drop the parts of the state that can no longer affect anything.
 
     1. A candidate that can no longer get enough votes counts as a follower.
-    2. Nobody will ask again for a vote in a term that has no candidate, and for which nobody will
-       campaign. Leaders and candidates have always voted for themselves.
+    2. ``voted`` is cleared in a term that has no candidate and can get none, since nobody will ask
+       for that vote. It is also cleared for leaders and candidates, whose role implies it.
     """
     members = [
         member._replace(stands=False) if member.stands and not _may_win(member, members) else member

@@ -17,14 +17,14 @@ from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, Me
 
 
 class Opening(Enum):
-    """What happens to the first member of a conversation."""
+    """The event that starts a conversation; it happens to the first of the nodes that take part."""
 
     TIME_OUT = "timeout"
-    """It times out: it has not heard from a leader or, if it is the leader, from a majority."""
+    """The node times out: it has not heard from a leader or, if it leads, from a majority."""
     VOTE = "vote"
-    """It is a candidate, and its requests for votes arrive only now."""
+    """The node is a candidate, and its requests for votes arrive only now."""
     CALL = "call"
-    """It sends its heartbeats."""
+    """The node sends its heartbeats."""
     WRITE = "write"
     READ = "read"
 
@@ -68,7 +68,8 @@ def endings(
     """
     found: dict[ConversationEnd, Conversation] = {}
     nodes = tuple(range(len(rests)))
-    # News travels from node to node in a heartbeat, a pull, or the answer to either.
+    # Stop after this many messages in a row that change nothing. Each hop between nodes may take
+    # four: a heartbeat, a pull, and the answers to both.
     patience = max(1, 4 * (len(rests) - 1))
     ways = [frozenset[int]()]
     for lost in ways:
@@ -85,7 +86,7 @@ def endings(
                 if is_race:
                     ways.append(lost | {number})
             if opening in {Opening.TIME_OUT, Opening.VOTE} and ending.rests[0].leads:
-                break  # What a new leader says is another conversation.
+                break  # The messages of a new leader belong to a later conversation.
     return {
         ending: way
         for ending, way in found.items()
@@ -96,10 +97,11 @@ def endings(
 def converse(
     members: Sequence[Participant], opening: Opening, lost: frozenset[int]
 ) -> Iterator[tuple[int, bool]]:
-    """Let ``members`` converse; yield once at the start, and whenever a message has arrived.
+    """Deliver messages among ``members``; yield once at the start, and after each delivery.
 
-    Messages arrive in the order in which they were sent. Yield the number of the latest message,
-    and whether it was an answer followed by a request on the same link, which might arrive alone.
+    Messages arrive in the order in which they were sent, except those numbered in ``lost``. Yield
+    the number of the delivered message, and whether it is an answer with another message behind it
+    on the same link. That message could also arrive without the answer, which the caller may try.
     """
     speaker = members[0]
     match opening:
@@ -141,8 +143,8 @@ def _link(message: Message) -> tuple[str, str]:
 def _ending(members: Sequence[Participant], *, crashes: bool) -> ConversationEnd:
     rests = [member.rest() for member in members]
     if rests[0].stands and any(r.voted and r.term == rests[0].term for r in rests[1:]):
-        # Only the voter can distinguish a lost vote from a request that has not arrived yet, and it
-        # has more options in the second case.
+        # A vote was given but did not elect the candidate. End the candidacy: the state in which
+        # the request has not arrived yet is the same for the candidate, and allows the voter more.
         rests[0] = rests[0]._replace(stands=False)
     committed = [rest.log[: one.commit] for rest, one in zip(rests, members, strict=True)]
     read = None

@@ -50,9 +50,9 @@ from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
 
 MOMENT: Final = Nanos(MS)
-"""The time between a node's events: long enough for requests, not elections, to time out."""
+"""The time between a node's events: above the time-out of requests, below that of elections."""
 SILENCE: Final = Nanos(10_000_000 * MS)
-"""The time after which a node has forgotten whom it heard, and is bound by no promise."""
+"""The time after which a node has forgotten its contacts, and its lease promises have expired."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
 """The time after which every election timeout is over."""
 
@@ -70,8 +70,10 @@ CONFIG: Final = NodeConfig(
     suspicion_intervals=2 * PATIENCE,
 )
 _RNG: Final = random.Random(0)
-"""Nodes draw nothing from it but election timeouts. ``SILENCE`` is shorter than any that will ever
-be drawn, and ``PATIENCE`` is longer than all."""
+"""The nodes' random generator, which draws only election timeouts.
+
+The values do not matter: in practice all lie between ``SILENCE`` and ``PATIENCE``.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +154,7 @@ class Participant:
         self._wake()
 
     def be_silent(self) -> None:
-        """Let the node hear nothing until it has forgotten all contacts and no promise binds it."""
+        """Advance the node's clock until it forgets all contacts and its lease promises expire."""
         self._now, self._rest = Nanos(self._now + SILENCE), None
 
     def write(self) -> None:
@@ -172,7 +174,7 @@ class Participant:
     # --- what remains of it ----------------------------------------------------
 
     def rest(self) -> Rest:
-        """Return the state that would remain of the node if nothing more happened."""
+        """Return the part of the node's state that carries over to the next conversation."""
         if self._rest is None:
             self._rest = self._at_rest()
         return self._rest

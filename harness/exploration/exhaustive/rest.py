@@ -23,7 +23,10 @@ Number: TypeAlias = int
 """The number of a node: 0 for n0, 1 for n1, and so on."""
 
 LIFE: Final = Incarnation(2)
-"""The incarnation on the disk of every node at rest. Leaders have heard only of earlier ones."""
+"""The incarnation (count of starts) on the disk of every node between two conversations.
+
+The reports that leaders hold are from an earlier incarnation.
+"""
 
 
 class Slot(NamedTuple):
@@ -41,9 +44,9 @@ Log: TypeAlias = tuple[Slot, ...]
 
 
 class Report(NamedTuple):
-    """The latest news that a leader has of a node: its term and, if that counts, its position.
+    """The term and the last log position that a node has most recently reported to a leader.
 
-    ``last`` is ``ORIGIN`` if the leader does not count the position.
+    ``last`` is ``ORIGIN`` if the leader does not count the position toward committing entries.
     """
 
     term: int

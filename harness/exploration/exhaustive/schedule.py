@@ -134,7 +134,7 @@ class Stage(JudgedWorld):
         self._lines, self._heading, self.in_flight = [], "", in_flight
 
     def _restart(self, members: Sequence[Actor]) -> None:
-        """Restart the members that do not lead, and advance their clocks past any promises."""
+        """Restart the members that do not lead, and let their lease promises expire."""
         for member in members:
             if member.host is not None and member.host.node.status.role != Role.LEADER.value:
                 member.crash()
@@ -183,7 +183,7 @@ class Stage(JudgedWorld):
             self._deliver(message)
 
     def _may_come_late(self, message: Message) -> bool:
-        """Return whether ``message`` asks for a vote that its sender still wants."""
+        """Return whether ``message`` is a vote request of a candidacy that is still going on."""
         sender = self.actors[message.source].host
         return (
             isinstance(message.body, RequestVote)

@@ -126,7 +126,7 @@ class Search:
         return replace(self._explored(steps - 1), complete=True)
 
     def state_of(self, members: Sequence[CensusNode], committed: Log) -> State:
-        """Return the state, which is the same for all clusters that differ in nothing relevant."""
+        """Return the canonical state of a cluster; equivalent clusters get the same one."""
         numbers = []
         for member in simplified(members):
             number = self._number(member)

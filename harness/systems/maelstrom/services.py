@@ -22,9 +22,9 @@ NOT_AS_EXPECTED: Final = 22
 REPLICAS: Final = 5
 """How many replicas ``lww-kv`` has."""
 CLOCKS_APART: Final = 5
-"""How many writes the clocks of two such replicas may be apart."""
+"""The largest clock skew between replicas of ``lww-kv``, whose clocks tick once per write."""
 STATES_MAX: Final = 32
-"""How many states of ``seq-kv`` can still be read."""
+"""How many of its latest versions ``seq-kv`` keeps for stale reads."""
 
 
 def changed(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:

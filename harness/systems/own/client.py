@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 CLOSE_MAX_S: Final = 2.0
 
 _NOT_TEXTS: Final = (bytes, bytearray, Decimal)
-"""Types that drivers return and that would become strings in the journal."""
+"""Types that database drivers return, and that msgspec must not silently convert to strings."""
 
 
 class GuardedClient:
@@ -157,7 +157,7 @@ class RoutedClient:
 def _outcome_in(answer: object, call: Call) -> Outcome:
     """Return a client's answer to ``call`` as an outcome; raise ``TypeError`` if it is invalid."""
     try:
-        # Take it apart as the journal does: lists become tuples, and wrong types are found.
+        # Encode and decode as the journal does: lists become tuples, and wrong types raise.
         plain = msgspec.to_builtins(answer, builtin_types=_NOT_TEXTS)
         outcome: Outcome = msgspec.convert(plain, Outcome)
     except Exception as error:  # Whatever the client returned, it is not an outcome.
@@ -171,7 +171,7 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
         for scalar in value if isinstance(value, tuple) else (value,):
             is_text = isinstance(scalar, str) and scalar.isdecimal()
             if is_text or (isinstance(scalar, float) and scalar.is_integer()):
-                # Calls write integers only, so this would seem to be a value from nowhere.
+                # Clients write only integers: "5" or 5.0 would look like a value that nobody wrote.
                 raise TypeError(
                     f"{answer!r} has a number of the wrong type: return int({scalar!r})"
                 )

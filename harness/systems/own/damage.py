@@ -173,7 +173,7 @@ class Damaged:
         return ended or problem
 
     def _lacks_room(self, node: NodeId) -> bool:
-        """Return whether a full disk has failed a call of ``node``, which excuses a crash."""
+        """Return whether a system call of ``node`` failed on a full disk, which excuses a crash."""
         return node in self._disks and self._disks[node].refused > 0
 
     def _has_refused(self, death: Death) -> bool:

@@ -123,7 +123,7 @@ class FakeTime:
             self.lift(held.condition)
 
     async def read_back(self) -> Evidence:
-        """Start ``date`` with these clocks and return whether it shows the wrong time.
+        """Run ``date`` with the fake clocks; return evidence of whether it shows their offset.
 
         The evidence is empty while a clock drifts or strobes: it may be right at that moment.
         """

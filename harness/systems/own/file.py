@@ -38,7 +38,7 @@ _MEANS: Final[Mapping[type, tuple[str, ...]]] = {
     Pausable: ("pause", "resume"),
     Partitionable: (),
 }
-"""The capabilities of nodes that run elsewhere, each with the ``System`` methods it needs."""
+"""For each capability, the ``System`` methods that it needs if Hearsay does not run the nodes."""
 
 
 def prepare(
@@ -143,7 +143,7 @@ def _is_outside(glob: str) -> bool:
 
 
 def _require_means(system: System, config: RunOptions, schedule: Schedule) -> None:
-    """Raise ``BadInput`` if a fault needs a process that Hearsay does not run, or unnamed files."""
+    """Raise ``BadInput`` if ``system`` lacks the methods or the ``files`` that a fault needs."""
     planned = [step.fault for step in schedule.steps if not isinstance(step.fault, HealAll)]
     if overrides(system, "command"):
         damaging = [kind_of(fault) for fault in planned if {Damageable, Powered} & {*fault.needs}]

@@ -8,7 +8,7 @@ FIRST_CALLS: Final = 20
 
 
 class FirstCalls:
-    """The mistakes that ended a client's first calls, until a call ends in any other way."""
+    """Collects the errors in a client's own code, until the first call that ends without one."""
 
     def __init__(self) -> None:
         self._mistakes: list[str] = []

@@ -27,7 +27,7 @@ class FullDisk:
 
     @property
     def refused(self) -> int:
-        """Return how many calls have failed since the disk became full; 0 if there is room."""
+        """Return how many system calls failed since the disk became full; 0 if there is room."""
         return self._file.stat().st_size if self._held else 0
 
     def fill(self) -> None:
@@ -36,7 +36,7 @@ class FullDisk:
         self._file.chmod(0o666)  # Any user may run the node.
 
     def free(self) -> Evidence:
-        """Undo one ``fill``, if any, and return evidence of whether it made a call fail."""
+        """Undo one ``fill``, if any, and return evidence of whether it made a system call fail."""
         if not self._held:
             return Evidence()
         refused = self.refused

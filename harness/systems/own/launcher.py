@@ -63,7 +63,7 @@ def main() -> None:
         os.chdir(options.directory)
         if options.user is not None:
             _become(options.user, environment)
-            die_with_parent(options.parent)  # The kernel forgets that when the user changes.
+            die_with_parent(options.parent)  # Changing the user clears the parent-death signal.
         # The command is the user's own.
         os.execvpe(command[0], command, {**os.environ, **environment})  # noqa: S606
     except (OSError, LiveError) as error:

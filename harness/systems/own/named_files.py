@@ -143,7 +143,10 @@ class NamedFiles:
         return sorted(path for path in theirs if _size(path))
 
     def _written(self, path: Path) -> tuple[Path, range]:
-        """Return the offsets of ``path`` at which damage would be unmistakable."""
+        """Return ``path`` and the offsets written in this run, except those near the end.
+
+        Damage near the end could be mistaken for a torn write.
+        """
         start, end = self._before.get(path, 0), content_size(path)
         return path, range(start, end - min(SPARED, (end - start) // 2 + 1))
 

@@ -24,7 +24,10 @@ _FORMS: Final[tuple[Form, ...]] = (
 
 @dataclass(frozen=True, slots=True)
 class AnyForm:
-    """The first form that can read every call of the file.  No verdict relies on it."""
+    """A placeholder that ``suited_to`` replaces by the first form that can read every call.
+
+    That choice is a guess, so no verdict relies on it.
+    """
 
     @property
     def vocabulary(self) -> Vocabulary:

@@ -23,13 +23,14 @@ class Logs:
         [[:send k 7]     [:poll]]
         [[:send k [4 7]] [:poll {k [[3 6] [4 7]]}]]
 
-    In the answer, the second line, each message follows its offset, which is nil if it is unknown.
-    A consumer continues where it stopped, in all logs that its latest ``:assign`` names again.
-    After ``:subscribe`` its position may change at any time.
+    The first line is an invocation, the second its completion.  The completion has each message as
+    ``[offset message]``; an unknown offset is nil.  A consumer polls each log from where it last
+    stopped.  An ``:assign`` keeps its positions in the logs named, and discards the others. After
+    ``:subscribe`` its position may change at any time.
 
     Attributes:
-        starts: For each entry that answers polls, by its number, the offset in each log from which
-            its process continues reading.
+        starts: Maps the number of a completion to the offset in each log at which its polls are
+            expected to start.
     """
 
     starts: Mapping[int, Mapping[str, int]] = field(default_factory=dict)
@@ -85,9 +86,9 @@ class Logs:
 
 @dataclass(frozen=True, slots=True)
 class RawLogs(Logs):
-    """The form ``Logs`` with more calls, for our own journals.
+    """The form ``Logs``, extended by reads and appends, for our own journals.
 
-    Their logs may have no offsets and grow by whole batches.
+    In those journals, a log may lack offsets and may grow by whole batches.
     """
 
     vocabulary: ClassVar = Vocabulary(

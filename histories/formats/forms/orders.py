@@ -78,8 +78,8 @@ class Presence(Snapshots):
 class Subkeys(Snapshots):
     """The form of ``:write k``, which writes the subkeys of k one after the other, and ``:read``.
 
-    A read is answered ``[k [...]]``, with a value for each subkey, the last written first, nil
-    where there is none.
+    A read returns ``[k [...]]``.  The list has the value of each subkey, in reverse order of
+    writing, and nil for an absent subkey.
     """
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:

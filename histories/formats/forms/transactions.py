@@ -44,7 +44,7 @@ class Transactions:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return transactions of reads and ``writes``."""
+        """Return the vocabulary: transactions whose steps are reads or are named in ``writes``."""
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
@@ -146,7 +146,10 @@ class UsualOnLists(
 
 
 def _usual(asked: _Steps | None, answered: _Steps | None) -> Exchange | None:
-    """Return an answered transaction; ``None`` if ``LISTS.read`` must compare its two entries."""
+    """Convert the steps of an invocation and its "ok" completion to a transaction (fast path).
+
+    Return ``None`` if the steps are missing or differ; ``Transactions.read`` handles those cases.
+    """
     if asked is None or answered is None or len(asked) != len(answered):
         return None
     micro: list[Micro] = []

@@ -20,7 +20,7 @@ from numba import njit
 from hearsay.histories.columns import Int64s, UInt8s
 
 STRANGE: Final = -1
-"""The result for text that the kernel does not know; ``edn.values`` may know it."""
+"""The result for text that the kernel cannot translate; ``edn.values`` then takes the slow path."""
 
 GROWTH_MAX: Final = 5
 """How many bytes of JSON one byte of EDN may need: "{" becomes '{"":['."""

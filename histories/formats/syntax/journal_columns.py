@@ -150,7 +150,7 @@ class _Tables:
         return int(self.state[scanner.ROWS])
 
     def take(self, lines: UInt8s, end: int) -> None:
-        """Read the lines of ``lines[:end]``."""
+        """Parse the journal lines in the first ``end`` bytes, and add them to the tables."""
         at = 0
         self._grow(end)
         while at < end:

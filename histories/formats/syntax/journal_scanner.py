@@ -1,8 +1,9 @@
 """A compiled kernel that reads the lines of a journal as bytes, millions of events a second.
 
-It knows the lines of ``JournalWriter`` byte for byte, and of those only the calls and outcomes that
-fit into columns.  Every other line is left to the caller.  Texts (keys, values, reasons) become
-numbers, one for each different spelling:
+It parses only lines formatted exactly as ``JournalWriter`` writes them, and only calls and outcomes
+that fit into ``Columns``.  Every other line is left to the caller.  Texts (keys, values, reasons)
+become numbers, one for each different spelling.  The results go into three tables, ``longs``,
+``smalls`` and ``bytes_``, which have a column for each operation.  For example:
 
     {"event":"invoked","time":9,"op":3,"process":1,"call":{"f":"write","key":"k7","value":5}}
     column 3 of longs: 9, 9, 1 ...; of smalls: the numbers of "k7" and 5; of bytes_: write, info
@@ -38,7 +39,7 @@ ROWS, EVENTS, TEXTS, BYTES, LATEST = range(5)
 """Elements of ``state``: how much of each table is filled, and the latest time seen."""
 
 STRANGE: Final = -1
-"""The result for a line that the kernel does not know; its caller may know it."""
+"""The result for a line that the kernel cannot parse; the caller decodes it in Python."""
 
 UNLAWFUL: Final = -2
 """The result for a line that contradicts the lines before it."""
@@ -70,7 +71,7 @@ _Table: TypeAlias = tuple[UInt8s, Int64s]
 
 
 def _table(texts: Iterable[str]) -> _Table:
-    """Return many texts in one array, and where each of them begins and the last one ends."""
+    """Return the texts joined into one byte array, and their start offsets plus the total size."""
     encoded = [text.encode() for text in texts]
     ends = np.cumsum([0, *map(len, encoded)], dtype=np.int64)
     return np.frombuffer(b"".join(encoded), np.uint8), ends
@@ -206,7 +207,7 @@ def intern_text(
         line: Holds the text.
         begin: Where the text begins.
         end: Where it ends.
-        state: ``TEXTS`` and ``BYTES`` are read and counted up.
+        state: ``TEXTS`` and ``BYTES`` count the stored texts and bytes; both are updated.
         kept: All texts in a row, with a comma after each.
         ends: ``ends[i]`` is where text i begins, after the comma of the one before.
         slots: A hash table with open addressing, its size a power of two; -1 marks a free place.
@@ -259,17 +260,19 @@ def scan(
 ) -> tuple[int, int]:
     """Read the events of ``lines[begin:end]``, which ends in a newline.
 
+    The caller must make all tables large enough for these lines.
+
     Args:
         lines: Whole lines of a journal.
         begin: Where to begin.
         end: Where to stop.
-        state: Shape (5,), counted up.
+        state: Shape (5,), see ``ROWS``; updated in place.
         longs: Shape (5, capacity), see ``INVOKED``.
         smalls: Shape (5, capacity), see ``KEY``.
         bytes_: Shape (3, capacity), see ``FUNCTION``.
-        kept: See ``intern_text``, also for ``ends`` and ``slots``.
-        ends: This and all other tables must have room for what the lines hold.
-        slots: See ``kept``.
+        kept: The bytes of the stored texts, see ``intern_text``.
+        ends: The offsets of the texts in ``kept``.
+        slots: The hash table of the texts.
 
     Returns:
         Where it stopped, and why: 0 at ``end``, else ``STRANGE`` or ``UNLAWFUL`` at the beginning
@@ -292,7 +295,7 @@ def scan(
 
 @njit(cache=True)
 def _event_head(lines: UInt8s, at: int) -> tuple[int, int, int, int]:
-    """Return time, operation and process of an event, and their end; -1 if they are missing."""
+    """Parse an event's time, operation and process; also return the end offset, -1 on failure."""
     time, at = _number(lines, at)
     if at < 0 or not _matches(lines, at, _OP):
         return 0, 0, 0, -1

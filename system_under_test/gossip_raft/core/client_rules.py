@@ -42,7 +42,7 @@ class ClientRules:
         return size > size_max
 
     def has_expired(self, expires_in: Nanos | None) -> bool:
-        """Return whether the deadline has passed, after which nothing is begun for the client."""
+        """Return whether a request's deadline has passed, so that the node must not start it."""
         return expires_in is not None and expires_in <= 0
 
     # --- clients ---------------------------------------------------------------
@@ -82,9 +82,10 @@ class ClientRules:
         return entry
 
     def observed_in_txn(self, value: Value, reads_before: int, *, writes: bool) -> Value:
-        """Return what a read in a transaction observes: the one state that the transaction runs on.
+        """Return ``value`` unchanged: all reads of a transaction see one consistent state.
 
-        ``reads_before`` counts its earlier reads; ``writes`` says whether it also writes.
+        ``reads_before`` counts the transaction's earlier reads; ``writes`` says whether it also
+        writes. Only mutants use them.
         """
         del reads_before, writes
         return value

@@ -155,7 +155,7 @@ class ClientPolicy:
     """The behavior of a client.
 
     ``roams``: each operation begins at another node, in turn. ``follows``: each begins at the node
-    that has answered the one before, which was the leader.
+    that answered the previous operation, normally the leader.
     """
 
     retries: Retries = Retries.EXACTLY_ONCE
@@ -337,7 +337,7 @@ class ClientSession:
     def _refused_for_good(
         self, operation: _Operation, request: RequestId, problem: str, now: Nanos
     ) -> tuple[SessionEffect, ...]:
-        """End the operation, as no retry can help, unless an earlier attempt may take effect."""
+        """Handle a permanent refusal: give up, unless an earlier attempt may still take effect."""
         operation.unsettled.discard(request)
         if operation.lost or operation.unsettled:
             return self._refused(request, problem, None, now)
@@ -345,9 +345,9 @@ class ClientSession:
         return self._give_up(operation)
 
     def _hop(self, operation: _Operation, target: NodeId, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Try ``target`` immediately, unless every node could have had its turn by now.
+        """Try ``target`` immediately, or after a pause if there were as many hops as nodes.
 
-        Otherwise two nodes that each believe the other leads would be asked in a loop.
+        The pause prevents a busy loop between two nodes that each believe the other leads.
         """
         if operation.hops >= len(self._nodes):
             return self._back_off(operation, target, now)
@@ -400,7 +400,7 @@ class _Operation:
 
 
 def _expiring(body: Body, expires_in: Nanos) -> Body:
-    """Return ``body`` with the time that is left. (``replace`` would take five times as long.)"""
+    """Copy ``body`` with a new ``expires_in``; ``dataclasses.replace`` is five times slower."""
     match body:
         case PutEntries(session=session, commands=commands, acknowledge_to=address):
             return PutEntries(session, commands, address, expires_in)

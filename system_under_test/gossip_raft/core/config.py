@@ -15,12 +15,12 @@ PULL_WAIT: Final = Nanos(500_000_000)
 COMMIT_NEWS_DELAY: Final = Nanos(10_000_000)
 REQUEST_TIMEOUT: Final = Nanos(500_000_000)
 PAYLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
-"""A larger entry would be accepted and never replicated, because no message can hold it."""
+"""The size limit of a request's commands, so that its log entry always fits in a message."""
 OPERATIONS_MAX: Final = 10_000
 """The largest number of operations in a request. A node needs about 50 us for each, from arrival
-to answer, and hears nothing meanwhile: with ten times as many, its peers elect another leader."""
+to answer, and handles no messages meanwhile. Ten times as many would trigger an election."""
 OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
-"""Twice the largest request, so that others have room beside it."""
+"""The limit on operations in progress. A request of maximum size leaves room for others."""
 
 
 class Heartbeats(Enum):
@@ -48,9 +48,9 @@ class NodeConfig:
     Attributes:
         members: The voters with which the cluster began, in an order that all nodes agree on. A
             node that is not among them joins later.
-        election_timeout_min_ns: How long a node believes in a leader without news of it, and a
-            leader in its majority without contact. A node campaigns after a random time between
-            this and ``election_timeout_max_ns`` (PROTOCOL D6).
+        election_timeout_min_ns: How long a follower waits for news of its leader, and how long a
+            leader keeps leading without contact with a majority. A node campaigns after a random
+            time between this and ``election_timeout_max_ns`` (PROTOCOL D6).
         heartbeat_interval_ns: Time between two rounds of gossip.
         fanout: Number of random peers that get each round (all peers, if there are fewer).
         pull_wait_ns: How long a source may hold back an answer while it has no news.

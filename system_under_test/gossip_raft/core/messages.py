@@ -403,7 +403,7 @@ Body: TypeAlias = PeerRequest | PeerReply | ClientRequest | ClientReply | AckEnt
 BETWEEN_NODES: Final = frozenset(get_args(PeerRequest | PeerReply))
 PEER_REPLIES: Final = frozenset(get_args(PeerReply))
 FROM_CLIENTS: Final = frozenset(get_args(ClientRequest))
-"""The classes of these unions: looking up the class of a body costs less than ``isinstance``."""
+"""These three sets classify message bodies: ``type(body) in`` is faster than ``isinstance``."""
 
 HEARTBEAT: Final = Heartbeat()
 HEARTBEAT_REPLY: Final = HeartbeatReply()

@@ -137,8 +137,8 @@ class Rules(ClientRules):
     def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
         """Return whether to campaign again after a pre-vote round that was not won.
 
-        We do not if a node within reach has a longer log: it would refuse again, and may have no
-        vote to give. Candidates do not pull, so we pull from it first (PROTOCOL D6).
+        We do not if a node within reach has a newer log: it would refuse again, and may be unable
+        to campaign itself. We become a follower and pull its entries first (PROTOCOL D6).
         """
         return all(own_last >= other for other in others)
 
@@ -251,8 +251,7 @@ class Rules(ClientRules):
     def retelling_is_news(self) -> bool:
         """Return whether hearing a known record again proves that its owner is still alive.
 
-        It does not (PROTOCOL D8.3). The node asks this only once in its life, to save time: most
-        gossip is known already.
+        It does not (PROTOCOL D8.3). The node calls this once, at startup, and caches the result.
         """
         return False
 
@@ -266,7 +265,7 @@ class Rules(ClientRules):
     def is_unreachable(self, waited: Nanos, request_timeout: Nanos) -> bool:
         """Return whether a node is unreachable, ``waited`` nanoseconds after it was probed.
 
-        It then loses its children and nothing else: quorums never shrink (SWIM, 3.1; PROTOCOL D9).
+        We then stop pulling from it, but quorums do not shrink (SWIM, 3.1; PROTOCOL D9).
         """
         return waited >= request_timeout
 
@@ -364,9 +363,9 @@ class Rules(ClientRules):
         return not pulls_from_us
 
     def pull_timeout(self, timeout: Nanos) -> Nanos:
-        """Return how long to wait for an answer that is due before the source is given up.
+        """Return how long the answer to a pull may be overdue before we give up on its source.
 
-        The node asks this only once in its life.
+        The node calls this once, at startup, and caches the result.
         """
         return timeout
 
@@ -381,8 +380,8 @@ class Rules(ClientRules):
         """Return whether the source holds exactly the puller's last entry (PROTOCOL rule 4).
 
         Only then may it send what follows. ``held`` is its own position at that index, if it has
-        one. ``matched`` says whether both logs ended alike when the pull came, which proves nothing
-        any more when it is answered.
+        one. ``matched`` says whether both logs had the same last entry when the pull arrived. It is
+        ignored, because the source's log may have changed since.
         """
         del matched
         return asked == held
@@ -449,9 +448,9 @@ class Rules(ClientRules):
         return min(commit, last)
 
     def advances_commit_from_gossip(self, own_last: Position, commit: Position) -> bool:
-        """Return whether a commit point from gossip is on our branch.
+        """Return whether a commit point from gossip applies to the entries in our log.
 
-        It is if our last entry has its term (PROTOCOL D5).
+        It does if our last entry has the same term as ``commit`` (PROTOCOL D5).
         """
         return own_last.term == commit.term
 
@@ -558,9 +557,9 @@ class Rules(ClientRules):
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
         We usually do, because our own log may lag (Ongaro 2014, 4.1). But a stranger's higher term
-        deposes no live leader (4.2.3), since the stranger may have been removed. It counts only if
-        the stranger's log is longer than ours: a node that was added by a committed entry which we
-        lack has that entry, and so a longer log (PROTOCOL D12).
+        deposes no live leader (4.2.3), since the stranger may have been removed. Without a live
+        leader, that term counts only if the stranger's log is newer than ours, as it is if the
+        stranger was added by a committed entry that we lack (PROTOCOL D12).
         """
         return seen <= term or (not leader_is_recent and said_last > own_last)
 

@@ -98,7 +98,7 @@ class StateMachine:
 
     @property
     def raw_compacted(self) -> Compacted:
-        """Return which raw commands are no longer kept."""
+        """Return how many raw commands were dropped, and up to which log index."""
         return self._raw.compacted
 
     def image(self) -> bytes:

@@ -162,7 +162,7 @@ class ReadsBeforeOwnCommit(Rules):
 
 
 class ReadsWhatIsApplied(Rules):
-    """A new leader knows what is committed, and answers reads from what it has applied.
+    """A new leader answers reads before it has applied all committed entries.
 
     Mechanism: it waits until an entry of its term is committed, as it must, but then reads at the
         applied index instead of the commit index. For a moment that is below what the previous
@@ -252,8 +252,8 @@ MUTANTS = (
             Need.READS,
             Need.LEASE_READS,
             Need.CLOCK_DRIFT,
-            # The first leader has a fast clock, because it was the first to campaign; a slow one
-            # must lead.
+            # A fast clock tends to win the first election, but for this bug a node with a slow
+            # clock must lead.
             Need.TRANSFER,
             Need.FLAPPING,
         ),

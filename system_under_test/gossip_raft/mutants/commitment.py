@@ -35,10 +35,9 @@ class CommitsAlone(Rules):
 class CountsAnyTerm(Rules):
     """The leader counts positions without checking in which term they were reported.
 
-    Mechanism: reports carry no term, so an old leader neither learns from one that it is deposed
-        nor ignores it. When a voter of the next term pulls old entries, the old leader commits
-        them. (A record that is merged before its term is adopted opens the same window for a
-        moment.)
+    Mechanism: position reports carry no term, so a deposed leader neither steps down nor ignores
+        them. It commits entries by counting a node that pulled them after voting in a newer term.
+        (Merging a gossip record before adopting its term briefly has the same effect.)
     Seen: M01 (SERVER-22136), S06 (the original implementation), M23.
     Needs: a new leader cut off from a voter that still reaches the old leader.
     Revealed by: leader completeness; a committed entry truncated; lost writes.
@@ -102,7 +101,7 @@ class BelievesAnyCommitPoint(Rules):
 
 
 class CommitsUncompared(Rules):
-    """The node believes a commit point that its log is long enough for.
+    """The node accepts any commit point from gossip whose index lies within its log.
 
     Mechanism: a former leader has a tail of its own. The commit point of its successor arrives
         before the two logs were compared, and lies within that tail, which therefore counts as

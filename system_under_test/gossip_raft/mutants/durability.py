@@ -124,8 +124,8 @@ class VotesBeforeSync(_InOrder):
 class SkipsSync(_Around):
     """The node acknowledges writes without a sync, so the last few are in memory only.
 
-    Mechanism: an operating system would usually save them later, so that no test but a loss of
-        power shows it. Here they wait until eight have come together.
+    Mechanism: the operating system usually flushes such writes later, so only a power loss shows
+        the bug. This mutant buffers them itself and flushes at every eighth, so a crash is enough.
     Seen: R01 (RobustMQ pull request 2039).
     Needs: a crash.
     Revealed by: a log shorter than was durable; lost writes.
@@ -299,11 +299,11 @@ class GrantsRepetitions(Rules):
 
 
 class DeletesTheUnnamed(ForgetsTheWipe):
-    """The node whose metadata is damaged deletes all data that the rest does not name.
+    """The node deletes all its data as unreferenced when its metadata is damaged.
 
     Mechanism: damaged metadata is taken for empty metadata, which refers to no data, so all data
-        looks left over. The node goes on with nothing, and takes part in decisions as before; so
-        damage to a minority of the disks loses what all have acknowledged.
+        looks orphaned. The node continues with an empty log, and takes part in decisions as before;
+        so damage to a minority of the disks loses what all have acknowledged.
     Seen: N15 (NATS issues 7556, found by Jepsen, and 4410).
     Needs: a damaged record and a restart.
     Revealed by: a log shorter than was durable; leader completeness; lost writes.
@@ -320,8 +320,8 @@ class CutsAtDamage(ForgetsTheWipe):
     """The node mistakes damage in the middle of its log for an unfinished write at the end.
 
     Mechanism: everything from the first bad checksum on is cut off, acknowledged or not
-        (Alagappan et al., FAST 2018). If the storage below starts over after damage instead, the
-        node does not notice that.
+        (Alagappan et al., FAST 2018). If the wrapped storage discards the whole damaged log
+        instead, the node does not notice the loss.
     Seen: R04 (Camunda issue 6098).
     Needs: a damaged record and a restart.
     Revealed by: a log shorter than was durable; leader completeness.

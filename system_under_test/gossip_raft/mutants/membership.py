@@ -55,11 +55,11 @@ class CountsTheRemoved(Rules):
 
 
 class StartsWithOldMembership(Rules):
-    """The node that starts counts the members as of the commit point on its disk.
+    """The node restarts with the membership as of its stored commit point, which may be stale.
 
     Mechanism: a change of the membership takes effect when it is committed, but the commit point is
-        written only along with other things. A node that lost the news of two changes campaigns
-        among members who may outvote the present ones.
+        written only along with other changes. A node that restarts two membership changes behind
+        can be elected by an old majority that does not overlap the current one.
     Seen: N07 (etcd/raft issue 558).
     Needs: five nodes, two changes in one batch, a crash right after it, and a partition.
     Revealed by: leader completeness; lost writes.

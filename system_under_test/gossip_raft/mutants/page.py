@@ -85,7 +85,10 @@ _ELSEWHERE = """\
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hunted:
-    """The medians over ``hunts`` random hunts for one bug, of which ``caught`` found it."""
+    """The result of ``hunts`` random hunts for one bug, of which ``caught`` found it.
+
+    ``runs`` and ``cpu_s`` are the median number of runs and of CPU seconds per hunt.
+    """
 
     hunts: int
     caught: int

@@ -177,7 +177,7 @@ class UnlimitedBatches(Rules):
 
 
 class TrustsOldMatch(Rules):
-    """The source goes on where a pull stood that it held back, although its own log was replaced.
+    """The source answers a held-back pull without checking that the two logs still match.
 
     Mechanism: a deposed leader still holds a follower's pull, and wakes when there are more
         entries. It does not compare the logs again, and sends the new leader's entries and commit
@@ -198,12 +198,12 @@ class TrustsOldMatch(Rules):
 
 
 class TakesNothingForMatch(Rules):
-    """The source that finds no entry in its log to compare compares nothing.
+    """The source skips the log comparison if it has no entry at the puller's last index.
 
     Mechanism: the entry before those asked for cannot be read, and "no entry" stands for the
         beginning of the log, where there is nothing to compare. In openraft an error of the disk
-        was the cause. Our nodes read their logs from memory, so here it is a puller whose log is
-        longer than the source's: its tail counts as a part of the source's log.
+        was the cause. Our nodes read their logs from memory, so here the cause is a puller whose
+        log is longer than the source's: its tail counts as a part of the source's log.
     Seen: N10 (openraft issue 1795).
     Needs: a deposed leader with a longer tail.
     Revealed by: the commit rule; state-machine safety.

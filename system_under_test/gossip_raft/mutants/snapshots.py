@@ -110,9 +110,9 @@ class LeavesOutLastChange(Rules):
 class KeepsConflictingLog(Rules):
     """The node installs a snapshot and keeps its log, although the log does not continue it.
 
-    Mechanism: the log reaches as far as the snapshot, but has another entry at its end. So the node
-        refuses whatever follows the snapshot; hashicorp/raft then fetched the snapshot again, and
-        again.
+    Mechanism: the log reaches as far as the snapshot, but has a different entry at that index. So
+        the node refuses whatever follows the snapshot; hashicorp/raft then fetched the snapshot
+        again, and again.
     Seen: N05 (hashicorp/raft issue 697, found by Antithesis).
     Needs: a node with a long tail that was never committed, and compaction.
     Revealed by: a node that never converges; here it stops, since it would have to truncate below

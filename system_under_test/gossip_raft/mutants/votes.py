@@ -37,7 +37,8 @@ class TakesAdoptionForVote(Rules):
 
     Mechanism: term and vote are one value, and whoever sees a higher one adopts it before it
         compares the logs. Its answer shows the candidate's own value, which passes for a vote. The
-        pre-vote still compares the logs, so this matters only if entries come in between.
+        pre-vote still compares the logs, so this matters only if the voter gets new entries between
+        the pre-vote and the vote.
     Seen: N09 (openraft pull request 1220, databend pull request 16175).
     Needs: a contested election, while the previous leader still commits.
     Revealed by: leader completeness; lost writes.
@@ -74,8 +75,9 @@ class RefusesFormerLeader(Rules):
     """The node still believes in a leader that has stepped down, and refuses its vote to everybody,
     even to that leader.
 
-    Mechanism: only another leader, or a new term, replaces the leader that a node knows. The former
-        leader is heard, so nobody else campaigns; it campaigns, and is told that there is a leader.
+    Mechanism: only another leader, or a new term, replaces the leader that a node knows. The others
+        still hear the former leader, so they do not campaign. When it campaigns itself, they refuse
+        because they believe that they have a leader.
     Seen: N13 (hashicorp/raft pull request 605): two of three nodes ran, and nobody could lead.
     Needs: a leader that steps down, since it does not hear the others, while they hear it.
     Revealed by: no leader.

@@ -130,7 +130,7 @@ class NodeProcess:
         )
         self._conditions: list[MachineCondition] = []
         self._hindered: dict[MachineCondition, int] = {}
-        """For each condition, how many file operations had been hindered when it was imposed."""
+        """For each condition, how many file operations were slowed or failed before it began."""
         self._is_to_end = False
         self._started: Started | None = None
 
@@ -232,7 +232,7 @@ class NodeProcess:
             await self._process.ended()
 
     async def crash_at(self, moment: Moment, count: int) -> None:
-        """Make the node crash right before its ``count``-th such effect, counted from 1."""
+        """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time)."""
         self._is_to_end = True
         await self._suffer(CrashAt(moment, count))
 

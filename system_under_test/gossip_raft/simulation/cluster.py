@@ -50,7 +50,10 @@ FINISH_MAX_NS: Final = 3_000 * MS
 """How long a node that is asked to end may take to finish what it has begun."""
 LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
-"""The factor on ``rare`` for a crash right after a start, which makes up for starts being few."""
+"""A node crashes right after a start with probability ``rare`` times this factor.
+
+The factor makes up for starts being much less frequent than messages.
+"""
 Trace = list[tuple[Nanos, TraceEvent]]
 """The events of one node over all its lives, in its own order, with the world's time."""
 STREAM = Callable[[str], random.Random]
@@ -81,7 +84,7 @@ class WorldOptions:
     """Everything that a simulated world is made of, besides its seed.
 
     ``node`` has the fields of ``NodeConfig`` that differ from its defaults. ``rare`` is the
-    probability, for each message and start, of things that hardly ever happen
+    probability, for each message and start, of an unusual event such as a long delay or a crash
     (after FoundationDB's BUGGIFY). With ``forwarding`` clients let any node pass their writes on,
     as the gateway does.
     """
@@ -368,7 +371,7 @@ class SimulatedCluster:
         return Evidence("deleted all data on the disk", effect=True)
 
     def _obstacle(self, node: NodeId, *, stays: bool) -> str | None:
-        """Return why ``node`` must not lose its disk (``stays``) or its membership, or ``None``."""
+        """Return why it is unsafe to wipe ``node`` (if ``stays``) or to remove it, or ``None``."""
         running = [life.host.node.status for life in self.lives.values() if life.alive]
         sound = [one for one in self.nodes if self._is_sound(one)]
         return obstacle_to_loss(node, [one.membership for one in running], sound, stays=stays)

@@ -38,7 +38,7 @@ _SAID: Final = (
     (Meddling.REORDER.value, "reordered", "request"),
     (Meddling.FAIL.value, "failed", "request"),
 )
-"""The name of a counter, what was done, and to what."""
+"""The wording of summaries, as rows of (counter name, verb, noun): "dropped 812 messages"."""
 
 
 def evidence_of(

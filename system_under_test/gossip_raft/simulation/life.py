@@ -112,7 +112,7 @@ class Life:
         self._waiting.clear()
 
     def crash_at(self, moment: Moment, count: int) -> None:
-        """Let the life end by itself right before the ``count``-th such effect from now on."""
+        """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time)."""
         assert count >= 1, count
         self._crash_before = (moment, count)
 

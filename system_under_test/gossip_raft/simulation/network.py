@@ -47,10 +47,13 @@ class Bounce(Protocol):
 HELD_UP: Final = 0.7
 HELD_UP_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
-"""Things that hardly ever happen: with probability ``HELD_UP`` a message is held up, for at most
-``HELD_UP_MAX_NS``; otherwise its link loses everything, for at most ``BURST_MAX_NS``."""
+"""The limits of rare events (see ``WorldOptions.rare``).
+
+A message that such an event hits is delayed by up to ``HELD_UP_MAX_NS``, with probability
+``HELD_UP``. Otherwise its link drops all messages for up to ``BURST_MAX_NS``.
+"""
 QUEUE_MAX_NS: Final = 2_000 * MS
-"""A message that would wait longer than this to pass a narrow link is lost."""
+"""A message that would wait longer than this to pass a throttled link is lost."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +64,7 @@ class NetworkOptions:
         latency_min_ns, latency_max_ns: The range from which every link draws its own base latency.
         jitter: A message takes the base latency plus up to this multiple of it; small additions are
             likelier.
-        weather: The weather on all links between nodes, at all times.
+        weather: The probabilities of loss, duplication and delay on all links between nodes.
         priorities: Further delays of messages between nodes, by priority.
         entries_bytes_max: A message whose entries exceed this size never arrives, as with every
             transport that limits messages; ``None`` means no limit.
@@ -77,7 +80,7 @@ class NetworkOptions:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _Imposed:
-    """A condition that holds, and what had happened on its links when it began."""
+    """An imposed condition; ``before`` has its links' counters at the time it was imposed."""
 
     links: frozenset[Link]
     condition: Condition
@@ -85,7 +88,7 @@ class _Imposed:
 
 
 class _Flap:
-    """A ``Flapping`` that holds."""
+    """The state of an imposed ``Flapping``: its current period, and whether its links are cut."""
 
     __slots__ = ("cuts", "flapping", "is_over", "links", "period")
 
@@ -169,7 +172,7 @@ class SimulatedNetwork:
     # --- messages ----------------------------------------------------------------
 
     def send(self, message: Message) -> None:
-        """Send ``message``, which may get lost, as the port says."""
+        """Send ``message``, with the best-effort delivery of the ``Network`` port."""
         routes = self._routes.get(message.source, self._from_clients)
         route = routes.get(message.target)
         if route is None:
@@ -371,7 +374,7 @@ class SimulatedNetwork:
             self._transmit(route, message, 1)
 
     def _watch(self, links: Collection[Link]) -> None:
-        """Watch the replies to calls on ``links``, if some calls must stay unanswered."""
+        """Tell the reverse route of each of ``links`` whether it may have to drop replies."""
         for link in links:
             drops = any(
                 isinstance(condition, Meddled) and condition.how is Meddling.DROP_REPLY

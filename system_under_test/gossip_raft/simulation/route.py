@@ -149,7 +149,7 @@ class Impairment:
         self.waiting: list[Message] = []
 
     def admits(self, source: str) -> bool:
-        """Return whether a request of ``source``, which then counts as connected, is accepted."""
+        """Return whether the link accepts a request of ``source``; if so, count its connection."""
         if self.refuses:
             return False
         if self.connections_max is not None and source not in self.admitted:
@@ -210,14 +210,14 @@ class Route:
         self._set(connected)
 
     def lift(self, condition: Condition) -> list[Message]:
-        """Remove one occurrence of ``condition``. Return the requests that no longer wait."""
+        """Remove one occurrence of ``condition``. Return the held-back requests this releases."""
         if condition not in self.conditions:
             return []
         self.conditions.remove(condition)
         return self._relieve()
 
     def clear(self) -> list[Message]:
-        """Remove all conditions. Return the requests that no longer wait."""
+        """Remove all conditions. Return the requests that were held back for reordering."""
         self.conditions.clear()
         return self._relieve()
 
@@ -273,7 +273,10 @@ class Route:
         self.is_plain = False
 
     def end_burst(self, faults: int) -> None:
-        """End the burst that began at this count of ``faults``, unless a fault has ended it."""
+        """End a burst of losses, unless a fault has ended it already.
+
+        ``faults`` is the value that ``self.faults`` had when the burst began.
+        """
         if self.faults == faults:
             self.bursting = False
             self._set(())

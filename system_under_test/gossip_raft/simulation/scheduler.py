@@ -18,7 +18,7 @@ FOREVER: Final = Nanos(2**63 - 1)
 
 
 class Goal:
-    """The goal of a run. Whoever sees that it is reached sets ``is_reached``."""
+    """A stop flag: ``Scheduler.run`` returns once an event has set ``is_reached``."""
 
     __slots__ = ("is_reached",)
 
@@ -50,7 +50,7 @@ class Scheduler:
     def run(self, goal: Goal, until: int = FOREVER) -> None:
         """Run all events that are due up to ``until``, but none after the ``goal`` is reached.
 
-        An event may call this, too: then the world goes on inside of that event.
+        An event may call this, too: the nested call runs further events before that event returns.
         """
         heap = self._heap
         while not goal.is_reached:

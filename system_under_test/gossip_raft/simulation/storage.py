@@ -86,7 +86,7 @@ class SimulatedDisk:
         self._is_torn = False
         self._is_lost = False
         self._conditions: list[tuple[DiskCondition, int]] = []
-        """The conditions that hold, each with the number of writes that were hindered before it."""
+        """The imposed conditions, each with the count of slowed or failed writes at its start."""
         self._hindered = 0
         self._slow_ns = 0
         self._is_read_only = False

@@ -50,7 +50,7 @@ def _timeouts() -> st.SearchStrategy[dict[str, int]]:
 
 
 def weathers() -> st.SearchStrategy[MessageOdds]:
-    """Generate fair weather, or weather mild enough for a cluster to make progress."""
+    """Generate rates of message loss, duplication and delay that let a cluster make progress."""
     probability = st.sampled_from((0.0, 0.01, 0.05))
     return st.builds(MessageOdds, loss=probability, duplication=probability, straggling=probability)
 

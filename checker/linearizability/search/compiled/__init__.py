@@ -17,8 +17,9 @@ So:
 
 * A configuration needs bits only for operations that are open.  Memory depends on how many are
   open at one time, not on how long the history is.
-* A crashed operation stays open for ever, as it may take effect at any time.  A bit for each would
-  double the configurations every time, so crashed operations with equal calls are counted.
+* A *crashed* (indeterminate) operation stays open for ever, as it may take effect at any time.  A
+  bit for each would double the configurations every time, so crashed operations with equal calls
+  are counted.
 * A valid history has many linearizations.  The search first keeps few configurations, and goes
   back to keep more where it gets stuck.  Only a search that dropped none proves a violation.
 
@@ -65,10 +66,11 @@ These rows are kept after each event, with the bits of c, b and a from left to r
 * a and b are invoked.  Mutators are not linearized before they must be, so the row stays.
 * c is invoked.  An observer is linearized as soon as the state fits its answer.  The state is nil
   and not 1, so c gets its bit in ``owed``.
-* b returns, so every row must have linearized it now.  Either b alone comes next, and c is still
-  owed a 1; or a comes too, and c is satisfied at once.  For the latter only the order b, a is
-  tried: nobody reads 2, so b may hide right before a (rule 7 in ``kernel.py``).  The bit of b is
-  cleared in both rows, as its slot is free again.  The bit of a stays, as a is still open.
+* b returns, so every row must have linearized it now.  Either b alone comes next, and c still waits
+  for the state 1; or a comes too, and c is satisfied at once.  For the latter only the order b, a
+  is tried: nobody reads 2, so b can go right before a, which overwrites it unseen (rule 7 in
+  ``kernel.py``).  The bit of b is cleared in both rows, as its slot is free again.  The bit of a
+  stays, as a is still open.
 * c returns.  The first row has linearized it.  The second row must linearize a for that, and then
   equals the first, so one row is left.
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last
@@ -85,9 +87,11 @@ A search goes through them in this order:
 
 * ``search.py`` is the entry: operations and a model go in, an answer comes out.
 * ``encode.py`` turns the operations into numbers, ``layout.py`` makes events, slots and lanes.
-  ``told.py`` knows texts and sets; ``steps.py`` asks other models what follows from a state.
+  ``told.py`` precomputes the state transitions of texts and sets; ``steps.py`` gets those of other
+  models on demand.
 * ``problem.py`` lists all arrays that the kernels share.
-* ``engine.py`` decides how many configurations to keep, and gives the kernel what it lacks.
+* ``engine.py`` decides how many configurations to keep, and gives the kernel more memory or model
+  steps when it needs them.
 * ``depth_first.py`` is the depth-first search.
 * ``kernel.py`` goes through the events.  It calls ``expand.py``, which linearizes one more
   operation after a row, and ``rows.py``, which compares rows and stores them.

@@ -85,7 +85,7 @@ from hearsay.histories.op import FOREVER
 _STATE: Final = 0
 _FIRST: Final = 1
 _DONE: Final = 2
-"""Places in a row."""
+"""Word offsets within a row."""
 _NEVER: Final = 2**31 - 1
 _ROWS_AT_FIRST: Final = 1 << 10
 
@@ -158,9 +158,9 @@ class DepthFirst:
         return True
 
     def _refuted(self) -> Refuted:
-        """Return the proof: the latest deadline of any row is a return that cannot be explained.
+        """Return the proof of a violation after the search has tried all rows.
 
-        All earlier returns can.
+        The latest deadline of any row is the first return that no order explains.
         """
         tried, operations = self._tried, self._operations
         rows, latest = int(tried.scalars[POOL]), tried.scalars[DEADLINE]
@@ -213,7 +213,7 @@ def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
 
 @bare_inner_jit
 def _place(tried: Tried, row: Int64s) -> int:
-    """Return the place of a row in the hash table, which is empty if the row is new."""
+    """Return the row's index in the hash table, or a free index for it if the row is new."""
     key = np.int64(0)
     for word in range(row.size):
         key = mixed(key ^ row[word])
@@ -275,7 +275,7 @@ def _follow_group(mode: int, guess: Guess, tried: Tried, at: int, group: int) ->
 
 @bare_inner_jit
 def _enter(tried: Tried, place: int, deadline: int) -> None:
-    """Put the row in ``scratch`` into the pool, and go on from there."""
+    """Add the row in ``scratch`` to the pool, and push it onto the search path."""
     scalars = tried.scalars
     at, depth = scalars[POOL], scalars[DEPTH]
     copy(tried.pool[at], tried.scratch)
@@ -318,9 +318,10 @@ def _choose(mode: int, guess: Guess, tried: Tried) -> int:
 
 @bare_jit
 def advance(mode: int, guess: Guess, tried: Tried, until: int) -> int:
-    """Go on with the search; return why it stopped (``FINISHED`` and the names after it).
+    """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
-    ``scratch`` has the initial row at first.  ``until`` is how many rows to make in all.
+    On the first call, ``scratch`` must hold the initial row.  The search pauses once it has made
+    ``until`` rows in total.
     """
     scalars = tried.scalars
     while scalars[EXPLORED] < until:

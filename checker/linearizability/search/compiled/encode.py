@@ -170,7 +170,10 @@ def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
-    """Return a number for each kind; kinds with equal calls get the same number."""
+    """Compute ``Problem.asks``: one number per kind, equal for kinds with equal calls.
+
+    Without indeterminate operations the numbers are never compared, so each kind gets its own.
+    """
     if not (columns.outcome > _FAILED).any():  # Only indeterminate operations are compared by it.
         return np.arange(len(examples), dtype=np.int32)
     asked: dict[Hashable, int] = {}

@@ -63,7 +63,7 @@ _FIRST_WIDTH: Final = 16
 _WIDER: Final = 4
 """The factor by which the number of configurations kept grows with each attempt."""
 _ATTEMPTS: Final = 4
-"""How often to go back a little where the search is stuck, keeping more each time."""
+"""How often a stuck search is retried from a recent snapshot, with ever more configurations."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
 """The attempt at which to look first for a proof in the operations nearby, or by counting."""
 _FARTHER: Final = 4
@@ -76,13 +76,14 @@ _NEARBY_WORK_MAX: Final = 200_000
 _EVENTS_BETWEEN: Final = 256
 """Events between two snapshots to which the search may go back."""
 _EVENTS_BETWEEN_MAX: Final = 1024
-"""Events between snapshots where the search is easy: there a kernel call costs ten events."""
+"""Events between snapshots while the search is easy; a kernel call then costs as much as ten
+events."""
 _EASY_ROWS: Final = 4
 """The search is easy where it keeps no more configurations than this."""
 _ROWS_AT_FIRST: Final = 1 << 12
 _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
-"""Configurations between two looks at the clock: some tens of milliseconds."""
+"""How many configurations are made between two checks of the deadline: tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
 """How many configurations per operation the depth-first search may make in its first turn."""
 _WORK_PER_STATE: Final = 50
@@ -106,7 +107,7 @@ def decide(
         operations: What happened.
         budget: ``states_max`` and ``bytes_max`` bound what is kept at one time.
         step: The step function of the model, if the mode is ``TABLE``.
-        traced: Whether orders are wanted.
+        traced: Whether to record the linearization.
         look_ahead: See ``lay_out``.
     """
     if operations.part is not None:
@@ -155,7 +156,7 @@ def decide_from_any_value(
 ) -> Answer[Refuted]:
     """Decide whether a stretch of a register is linearizable, whatever value was there before.
 
-    Any of its ``early`` operations may have happened before, too.
+    Any of its ``early`` operations may also have taken effect before the stretch began.
     """
     layout = lay_out(part, look_ahead=look_ahead)
     budget = replace(budget, states_max=min(budget.states_max, _NEARBY_STATES_MAX))
@@ -234,7 +235,7 @@ class _Run:
         self._snapshots = [self._exact]
 
     def already(self, slots: Sequence[int]) -> None:
-        """Add initial rows in which the ops of any of these slots are done already."""
+        """Add an initial row for each subset of these slots, with their ops marked as done."""
         for slot in slots:
             rows = int(self._memory.scalars[ROWS])
             done = self._memory.frontier[:rows].copy()
@@ -279,8 +280,8 @@ class _Run:
     def _probe(self) -> int:
         """Search with few configurations; return ``FINISHED``, or ``STUCK`` if that is certain.
 
-        Where the search gets stuck, it goes back a little and keeps more.  If that does not
-        help, it goes back to where nothing had been dropped.
+        A stuck search restarts from a recent snapshot and keeps more configurations.  If that does
+        not help, it restarts from the last snapshot before any configuration was dropped.
         """
         width, attempts, farthest, apart = _FIRST_WIDTH, 0, 0, _EVENTS_BETWEEN
         while True:
@@ -311,7 +312,7 @@ class _Run:
             self._restore(self._snapshots[-min(_FARTHER ** (attempts - 1), len(self._snapshots))])
 
     def _thoroughly(self, width: int) -> int:
-        """Search from the last exact snapshot, keeping more each time, until the result is sure."""
+        """Search from the last exact snapshot with ever more configurations, until it decides."""
         while True:
             width = width * _WIDER if 0 < width * _WIDER <= self._budget.states_max else 0
             self._restore(self._exact)
@@ -340,8 +341,8 @@ class _Run:
     def _refuted_nearby(self, whole: Operations, row: int) -> Refuted | None:
         """Return a refutation if a stretch around the return in this row has no linearization.
 
-        Without looking ahead the stretch ends with that return, which then is the first that
-        nothing explains, as everything before was explained.
+        If look-ahead is off, the stretch ends with that return.  The search has explained all
+        earlier returns, so this one is then the first impossible answer.
         """
         for size in _NEARBY_SIZES:
             rows, part = stretch(whole, row, size, beyond=size if self.foresees else 0)
@@ -356,7 +357,7 @@ class _Run:
         return None
 
     def _advance(self, width: int, until: int) -> int:
-        """Run the kernel up to event ``until`` (-1: to the end), and give it what it lacks."""
+        """Run the kernel up to event ``until`` (-1: the end); supply memory and model steps."""
         while True:
             status = kernel.advance(
                 self._mode,

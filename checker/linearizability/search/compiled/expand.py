@@ -53,7 +53,7 @@ def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> boo
 
 @bare_inner_jit
 def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: Int64s) -> None:
-    """Linearize every observer owed whose answer fits the state of the row (rule 2)."""
+    """Linearize every pending observer whose answer fits the state of the row (rule 2)."""
     words = window.masks.shape[1]
     again = True
     while again:
@@ -69,8 +69,8 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
                 after = step(mode, problem, memory, row[0], problem.kind[window.slot_op[slot]])
                 if after >= 0:
                     row[1 + words + word] &= ~bit_of(slot)
-                    # An op of the same process may have waited for this one.  With several words
-                    # that is not looked up, as one pass too many does no harm.
+                    # Another pass is needed if an op of the same process may be waiting for this
+                    # one.  With over 64 slots, assume so: an extra pass does no harm.
                     again = again or window.masks[TIED, 0] != 0 or words > 1
 
 
@@ -97,8 +97,8 @@ def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool
 @bare_inner_jit
 def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
     """Return whether someone needs the value ``left`` and nothing can install it again (rule 8)."""
-    # An op must find the value of an installer invoked by now if no other is invoked before it
-    # returns.
+    # ``in_time <= installed`` means that no further installer of the value is invoked before the op
+    # returns, so the op depends on those invoked so far.
     installed = window.installed[left]
     to_come = problem.needer_from[left] + window.needed[left]
     wanted = to_come < problem.needer_from[left + 1] and problem.least_in_time[to_come] <= installed
@@ -114,7 +114,7 @@ def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
 
 @bare_inner_jit
 def _hide(problem: Problem, window: Window, row: Int64s) -> None:
-    """Linearize all open operations that may hide, as a blind one is about to follow (rule 7)."""
+    """Linearize the open writes that nobody reads, just before they are overwritten (rule 7)."""
     for word in range(window.masks.shape[1]):
         hidden = window.masks[HIDING, word] & ~row[1 + word]
         if window.masks[TIED, word] & hidden:

@@ -9,7 +9,7 @@ Python (``hearsay.checker.linearizability.search.search``); these are added:
    *blind* one, which replaces the value whatever it was.
 8. A value is not replaced while someone needs it and nothing can install it again.
 9. An indeterminate write can do all that an indeterminate compare-and-set to the same value can.
-   So a row that used up the latter and has the former left is none the worse for it.
+   So a row that has the write left is at least as good as one that has the compare-and-set left.
 
 The kernel can be left and entered again at any row: it keeps everything in arrays, and expanding a
 row twice changes nothing.
@@ -249,7 +249,7 @@ def _linearize(
     scalars = memory.scalars
     if not _seed(problem, window, memory, op):
         return FULL
-    # The most entries of orders that expanding one row can add.
+    # Expanding one row adds at most this many entries to ``trail_op``.
     room = (window.slot_op.size + window.lane_op.size + 1) * (window.slot_op.size + 2)
     while scalars[EXPANDED] < scalars[POOL]:
         at = scalars[EXPANDED]
@@ -300,13 +300,13 @@ def advance(
     until: int,
     traced: bool,
 ) -> int:
-    """Go on with the search; return why it stopped (``FINISHED`` and the names after it).
+    """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
     Args:
         width: How many configurations to keep at most; 0 for all.
         work: How many configurations to make before it stops.
         until: The event before which it stops.
-        traced: Whether to remember orders.
+        traced: Whether to record the linearization of each row.
     """
     scalars = memory.scalars
     limit = scalars[EXPLORED] + work

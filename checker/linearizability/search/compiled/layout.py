@@ -126,7 +126,8 @@ def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[
     optional = (open_at_start & ~early) | (inside & ~certain & changing)
     rows = np.flatnonzero(certain | early | optional)
     part = operations.only(rows)
-    # An op that an end of the stretch cut through no longer keeps the order of its process.
+    # An op that crosses either end of the stretch gets its own process, to free it from process
+    # order.
     fresh = np.iinfo(np.int64).max - np.arange(rows.size)
     return rows, replace(
         part,
@@ -150,7 +151,7 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
     part = operations.only(rows)
     invoked_at, returned_at = _events(part)
     until = _matters_until(part, invoked_at, returned_at)
-    # An indeterminate op is left out if nobody can notice its effect when it is invoked.
+    # An indeterminate op is left out if it is invoked too late for any op to notice its effect.
     useful = (returned_at != _NEVER) | (invoked_at < until)
     if not useful.all():
         rows, part = rows[useful], part.only(np.flatnonzero(useful))
@@ -165,7 +166,7 @@ def lay_out_guess(operations: Operations) -> Guess:
     part = operations if rows.size == operations.kind.size else operations.only(rows)
     begun, ended = _events(part)
     certain = ended != _NEVER
-    # An op that must come first is answered: otherwise its process would have ended.
+    # An op's predecessor in its process is always answered: an indeterminate op ends its process.
     number = np.append(np.cumsum(certain, dtype=np.int32) - 1, np.int32(-1))
     after = number[_after(part)]
     answered = np.flatnonzero(certain)
@@ -216,7 +217,10 @@ def _events(part: Operations) -> tuple[Int32s, Int32s]:
 def _number_events(
     invoked: Int64s, completed: Int64s, order: Int64s, invoked_at: Int32s, returned_at: Int32s
 ) -> None:
-    """Fill ``invoked_at`` and ``returned_at``; ``order`` has the ops in order of return."""
+    """Number all invocations and returns in time order, in ``invoked_at`` and ``returned_at``.
+
+    ``order`` lists the answered ops in order of return.
+    """
     begun = 0
     for ended in range(order.size):
         op = order[ended]
@@ -290,7 +294,7 @@ def _assembled(
 def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
     """Return the last event at which each value may matter to an answered op, shape (values + 1,).
 
-    An indeterminate op that needs a value matters itself as long as the value that it puts does.
+    An indeterminate compare-and-set from x to y makes x matter for as long as y does.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     until = np.full(part.values + 1, -1, dtype=np.int32)
@@ -377,9 +381,10 @@ def _allocate(
     lane_of: Int32s,
     sizes: Int32s,
 ) -> int:
-    """Fill the last five arrays, and return how many events there are.
+    """Assign each op a slot or lane, and list the events, including the expiry of lanes.
 
-    ``base`` has the op of each event, with its bits inverted (``~op``) where it returns.
+    The last five arguments receive the results; the number of events is returned.  ``base`` has the
+    op of each event, with its bits inverted (``~op``) where it returns.
     """
     count, ended = 0, 0
     for at in range(base.size):
@@ -409,7 +414,7 @@ def _allocate(
 
 @inner_jit
 def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
-    """Take the lowest free number, and note in ``sizes`` how many there must be."""
+    """Reserve and return the lowest free slot or lane; keep the peak count in ``sizes[which]``."""
     free = 0
     while used[free]:
         free += 1
@@ -421,7 +426,10 @@ def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
 def _foresight(
     part: Operations, certain: UInt8s, event_type: UInt8s, event_op: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
-    """Compute ``in_time``, ``needer_from`` and ``least_in_time`` of ``Problem``."""
+    """Compute the tables that tell whether a value can be installed again in time (rule 8).
+
+    They are ``in_time``, ``needer_from`` and ``least_in_time`` of ``Problem``.
+    """
     need, put = part.need[part.kind], part.put[part.kind]
     need[certain == 0] = ANY
     needers = np.bincount(need[need != ANY], minlength=part.values + 1)
@@ -442,7 +450,10 @@ def _foresee(
     in_time: Int32s,
     least: Int32s,
 ) -> None:
-    """Fill ``in_time`` and ``least``."""
+    """Count, for each op that needs a value, the value's installers invoked before the op returns.
+
+    The counts go to ``in_time``.  ``least`` receives ``Problem.least_in_time``.
+    """
     installed = np.zeros(needer_from.size, dtype=np.int32)
     for at in range(event_type.size):
         op = np.int64(event_op[at])
@@ -490,11 +501,10 @@ def _hide(
     values: int,
     hides: UInt8s,
 ) -> None:
-    """Fill ``hides``.
+    """Mark in ``hides`` the answered blind writes whose value no op can have found.
 
-    The value of a blind op is replaced for certain by the first op that puts something, is
-    invoked after the blind one returned, and has returned itself.  Blind ops that returned
-    earlier are replaced no later, so they wait in a queue.
+    A write is certainly overwritten once an installer that was invoked after its return has
+    returned too.  Writes reach that point in the order of their returns, so they wait in a queue.
     """
     needed_until = np.full(values + 1, -1, dtype=np.int32)
     waiting = np.empty(need.size, dtype=np.int32)

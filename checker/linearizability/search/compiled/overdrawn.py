@@ -75,7 +75,7 @@ def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
 
 
 class _Seers:
-    """Operations that found values, ascending by row, prepared to tell quickly which ends first."""
+    """An index of ops that found a value, to look up the first to end of those after a time."""
 
     def __init__(self, operations: Operations, need: Int64s, rows: Int64s) -> None:
         self._found = dict(zip(rows.tolist(), need[rows].tolist(), strict=True))
@@ -83,7 +83,8 @@ class _Seers:
         ended: list[int] = operations.completed[rows].tolist()
         self._ended: dict[int, int] = dict(zip(rows.tolist(), ended, strict=True))
         self._first: list[tuple[int, int]] = []
-        """The row that ends first from each row on, and the first that found another value."""
+        """For each suffix of ``rows``: the op that ends first, and the op that ends first among
+        those that found a different value than it did."""
         first = second = NOBODY
         for row in reversed(self._found):
             if self._ends_before(row, first):

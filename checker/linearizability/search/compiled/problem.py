@@ -1,4 +1,4 @@
-"""The arrays that the kernels share, and the names of places and codes in them."""
+"""The arrays that the kernels share, and names for the indices and codes in them."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 
 ANY: Final = -1
-"""A kind that needs ``ANY`` fits every state; one that puts ``ANY`` leaves the state as it is."""
+"""In ``Problem.need``: the op fits every state.  In ``Problem.put``: it changes no state."""
 ASK: Final = -2
-"""A kind puts this if only the table of steps gives the next state."""
+"""In ``Problem.put``: the next state must be looked up in the table of model steps."""
 
 REGISTER: Final = 0
 COUNTER: Final = 1
@@ -36,19 +36,19 @@ class Problem(NamedTuple):
     Per event, in the order of time:
         event_type, event_op: The type and the op, or for ``EXPIRE`` the lane.
     Per op:
-        kind: What it does: ops of one kind step alike.
+        kind: A number shared by ops with the same call and answer.
         certain: Whether it was answered.
-        observer: Whether it leaves every state that it fits as it is.
+        observer: Whether it never changes the state.
         slot: Its slot, if it was answered; else its lane.
         returns: The event at which it returns.
         after: The op of its process that must come first, as the two touch in time, or -1.
         followed: Whether another op has it as ``after``.
-        hides: Whether nobody can see its effect, so that it may hide before a blind op.
+        hides: Whether it is a write whose value no op can have found (rule 7 in ``kernel.py``).
         in_time: How many installers of the value it needs are invoked before it returns.
         group: If it was not answered, the group with which it shares a lane.
     Per kind:
-        need, put: See ``rows.step``.
-        asks: What it asks for, whatever the answer.
+        need, put: The state that it requires, and the state that it produces: see ``rows.step``.
+        asks: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
         needer_from: Where its needers start in ``least_in_time``, with one extra entry at the end.
         least_in_time: Per needer in order of invocation, the least ``in_time`` of it and all
@@ -84,8 +84,8 @@ class Window(NamedTuple):
 
     Per slot:
         slot_op: The op, or -1.
-        better: Row of words: the slots of ops of its kind that return earlier, and so go first.
-    masks: Sets of slots, a row of words for each: see ``MUTATORS`` and the names after it.
+        better: A bit set of the slots whose ops have the same kind and return earlier (rule 6).
+    masks: Four bit sets of slots: see ``MUTATORS`` and the names after it.
     Per lane:
         lane_op: A member, or -1 while unused.
         lane_count: How many members were invoked.
@@ -120,12 +120,13 @@ class Memory(NamedTuple):
 
     ``frontier`` has the configurations that explain the events so far, one row each; the
     package's docstring shows a row.  ``pool`` has those made at the current return, and is a
-    hash table by state and bits done: ``heads`` has the first row of each place, valid only
-    where ``stamps`` has the number of this return, so that the table is never cleared;
+    hash table keyed by state and ``done`` bits: ``heads`` has the first row of each bucket, valid
+    only where ``stamps`` has the number of this return, so that the table is never cleared;
     ``pool_next`` chains the others.  ``pool_flag`` tells what became of a row.
 
-    If orders are wanted, ``frontier_trail`` and ``pool_trail`` have the last entry of each row's
-    order.  An entry is an op (``trail_op``) and the entry before it (``trail_parent``).
+    A traced search records each row's linearization (its *order*) as a linked list;
+    ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)
+    and the entry before it (``trail_parent``).
 
     ``step_keys`` and ``step_values`` are a hash table of the steps that are known of a model
     (``TABLE``), and ``misses`` has those that the kernel lacked.  ``scratch`` is room to work in.
@@ -222,7 +223,7 @@ OTHERWISE: Final = 14  # The state after steps that are not in the table, or ASK
 DEPTH: Final = 15  # Rows on the path of the depth-first search.
 DEADLINE: Final = 16  # The latest deadline of all its rows.
 SCALARS: Final = 17
-"""Places in ``Memory.scalars`` and ``Tried.scalars``."""
+"""Indices into ``Memory.scalars`` and ``Tried.scalars``."""
 
 FINISHED: Final = 0  # All events are explained.
 STUCK: Final = 1  # No row can linearize the op that returns.

@@ -80,9 +80,10 @@ def bit_of(at: int) -> int:
 def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int, kind: int) -> int:
     """Return the state after an operation of this kind, ``_BLOCKED`` or ``_MISSING``.
 
-    The state must be what the kind needs, and becomes what it puts.  In a counter, what the kind
-    puts is added, and the sum must be what it needs.  Where a kind puts ``ASK``, a table has the
-    steps that are known; whoever called the kernel asks the model for the others.
+    The state must equal ``need[kind]``, and becomes ``put[kind]`` (but see ``ANY``).  For a
+    counter, ``put[kind]`` is added first, and the new sum must equal ``need[kind]``.  If
+    ``put[kind]`` is ``ASK``, the next state is looked up in the table of steps.  An unknown step is
+    recorded in ``misses``, for the kernel's caller to get from the model.
     """
     need, put = problem.need, problem.put
     if mode == COUNTER:
@@ -117,12 +118,16 @@ def copy(target: Int64s, source: Int64s) -> None:
 
 @bare_inner_jit
 def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether ``better`` owes and used no more than ``worse``, all else equal (rule 4)."""
+    """Return whether the row ``better`` makes the row ``worse`` redundant (rules 4 and 9).
+
+    Both must have the same state and ``done`` bits.  ``better`` covers ``worse`` if its pending
+    observers are a subset, and it used no more ops of any lane or has spare writes in their place.
+    """
     for at in range(1 + words, 1 + 2 * words):
         if better[at] & ~worse[at]:
             return False
     for at in range(1 + 2 * words, better.size):
-        # One subtraction compares four lanes: a guard is gone where ``better`` used more.
+        # One subtraction compares four lanes: it clears a guard bit where ``better`` used more.
         if ((worse[at] | _GUARDS) - better[at]) & _GUARDS != _GUARDS:
             return _makes_up(window, better, worse, words)
     return True
@@ -152,7 +157,7 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
 
 @bare_inner_jit
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
-    """Put the row into the pool, and mark those that it covers.
+    """Put the row into the pool, and mark the rows that it makes redundant (see ``_covers``).
 
     Return its place, -1 if another row covers it, or -2 if the pool is full.
     """
@@ -188,7 +193,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
 
 @bare_inner_jit
 def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
-    """Return the place in the hash table for rows with this state and these bits done."""
+    """Return the hash bucket for a row's state, ``done`` bits and flag."""
     key = row[0] * 2 + flag
     for at in range(1, 1 + words):
         key = mixed(key) ^ row[at]
@@ -197,7 +202,7 @@ def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
 
 @bare_inner_jit
 def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
-    """Return whether two rows have the same state and the same bits done."""
+    """Return whether two rows have the same state and the same ``done`` bits."""
     for at in range(1 + words):
         if one[at] != other[at]:
             return False

@@ -124,7 +124,7 @@ class Refuter(Generic[State]):
         self._place = np.full(len(ops), -1, dtype=np.int64)
         self._place[self._encoded.rows] = np.arange(self._encoded.rows.size)
         self.work = 0
-        """Operations and configurations looked at so far, and what steps in Python cost."""
+        """Operations and configurations examined so far, plus ``STEP_COSTS`` per model step."""
 
     def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
         """Return whether the ops at these ascending positions are impossible; None if unknown."""
@@ -156,7 +156,7 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
 
 
 def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
-    """Leave out the ends whose number stands for no single state of the model."""
+    """Drop the entries of ``refuted.ends`` whose state number stands for several model states."""
     if encoded.states is None:
         return refuted
     known = tuple(end for end in refuted.ends if end[0] < len(encoded.states))

@@ -50,9 +50,10 @@ class Precomputed:
 
 
 def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
-    """Return what ops do, given one of each kind; None if only the model can tell.
+    """Compute the state transitions of a text or set in advance; None if that is not possible.
 
-    ``apart`` says whether the elements of a set may be judged as objects of their own.
+    ``examples`` has one op of each kind.  ``apart`` says whether the elements of a set may be
+    judged as objects of their own.
     """
     if type(model) is Text:
         return _of_texts(examples, model)

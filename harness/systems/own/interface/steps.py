@@ -82,7 +82,7 @@ async def _awaited(steps: _Steps, take: Callable[[Step], Awaitable[Any]]) -> Ok:
 
 
 def _steps_of(call: Call) -> _Steps:
-    """Yield the steps of ``call``, each of which is answered; return the values of its outcome."""
+    """Yield each step of ``call`` and receive its answer; return the values of the outcome."""
     match call:
         case Txn(micro=micro):
             values: list[Value] = []

@@ -70,7 +70,7 @@ class Gossip:
     # --- in --------------------------------------------------------------------
 
     def has_room_for(self, stranger: NodeId) -> bool:
-        """Return whether ``stranger`` may be remembered; strangers that fell silent make room."""
+        """Return whether there is room for ``stranger``; at the limit, evict silent strangers."""
         strangers = [node for node in self._heard if node not in self.peers]
         if stranger in strangers or self._state.rules.has_room(len(strangers), STRANGERS_MAX):
             return True
@@ -84,8 +84,8 @@ class Gossip:
     def hear(self, message: Message) -> list[tuple[GossipRecord | None, GossipRecord]]:
         """Merge the gossip in a peer's message.
 
-        Return what is new as pairs (old, new): records that changed, and unchanged ones of leaders
-        that gave a sign of life.
+        Return an (old, new) pair for each record that changed. A leader that only gave a sign of
+        life is included too, with the same record as old and new.
         """
         state, records, source = self._state, self.records, NodeId(message.source)
         self._heard[source] = state.now
@@ -96,7 +96,7 @@ class Gossip:
             node = new.node
             old = records.get(node)
             if new is old or node == state.id or not (node in self.peers or node == source):
-                continue  # We know ourselves best; strangers may speak only of themselves.
+                continue  # Skip our own record, and second-hand records of non-members.
             merged = new if old is None else state.rules.merge_records(old, new)
             if merged is old:
                 is_of_this_life &= node != source or new.incarnation == merged.incarnation
@@ -112,7 +112,7 @@ class Gossip:
             self.suspicion.note(node)
             changed.append((old, merged))
             if state.id in merged.unreachable:
-                self.beat_to((node,))  # It is wrong, and our heartbeat tells it so.
+                self.beat_to((node,))  # Show that node that we are reachable after all.
         if is_of_this_life:
             self._hears_us[source] = message.hears
             self._shared.hear(message)
@@ -180,11 +180,11 @@ class Gossip:
             self.beat_to(helpers, Heartbeat(node))
 
     def broadcast(self) -> RequestId:
-        """Send a heartbeat to every peer now; return the number of the first."""
+        """Send a heartbeat to every peer now; return the first heartbeat's request ID."""
         return self.beat_to(self._state.peers)
 
     def beat_to(self, peers: tuple[NodeId, ...], heartbeat: Heartbeat = HEARTBEAT) -> RequestId:
-        """Send a heartbeat to each of ``peers`` now; return the number of the first."""
+        """Send a heartbeat to each of ``peers`` now; return the first heartbeat's request ID."""
         state, rounds = self._state, self._rounds
         first = state.outbox.next_request
         rounds.append((first, state.now, state.term if state.leads else None))
@@ -297,8 +297,8 @@ class Gossip:
     def reachable(self) -> tuple[NodeId, ...]:
         """Return the peers that we heard lately.
 
-        That is within an election timeout, or within twice the time in which gossip meets
-        everybody, if that is longer.
+        That is within an election timeout, or within twice the time that it takes to send every
+        peer a heartbeat, if that is longer.
         """
         state, config = self._state, self._state.config
         rounds = 2 * -(-len(state.peers) // config.fanout)

@@ -51,7 +51,7 @@ class SharedMap:
             told = self._told[peer] = {known.node: known for known in message.digest}
             self._has[peer] = dict(told)
         elif peer not in self._sent and len(message.gossip) <= 1:
-            return  # It brings only the peer's own record, which we never send to it.
+            return  # The message has only the peer's own record, which we never send back.
         has = self._has.setdefault(peer, {})
         sent = self._sent.get(peer)
         if sent is not None and sent[0] == message.request and type(message.body) in PEER_REPLIES:

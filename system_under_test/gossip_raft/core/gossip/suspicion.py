@@ -78,7 +78,10 @@ class Suspicion:
         return True
 
     def askers_after(self, node: NodeId) -> tuple[NodeId, ...]:
-        """Return who asked about ``node``, which has now spoken to us."""
+        """Return and forget the nodes that recently asked us to probe ``node``.
+
+        Call this when a message from ``node`` arrives.
+        """
         if not self._asked:
             return ()
         state = self._state

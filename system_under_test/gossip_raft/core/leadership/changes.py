@@ -35,7 +35,10 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """A round of replication to a learner: up to ``target``, the end of the log at ``began``."""
+    """One round of a learner's catching up.
+
+    It ends when the learner reaches ``target``, the leader's last index at the time ``began``.
+    """
 
     target: LogIndex
     began: Nanos

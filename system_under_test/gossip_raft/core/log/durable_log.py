@@ -56,7 +56,7 @@ class Base:
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """The end of the part of a log that was put in place as a whole."""
+    """The seal of a rewritten log: all records up to here were written atomically."""
 
 
 Record: TypeAlias = Owner | Base | Sealed | Persist
@@ -86,7 +86,7 @@ class DamagedLog(Exception):
 
 
 def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered:
-    """Replay ``records`` and return what they amount to.
+    """Replay ``records`` and return the resulting state.
 
     Args:
         records: Each with its place in the log, and ``None`` for a damaged one. After the first
@@ -114,7 +114,7 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
 
 
 def anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> tuple[Record, ...]:
-    """Return a whole log that amounts to ``state``; ``snapshot`` refers to its snapshot."""
+    """Return the records of a rewritten log that holds ``state`` and refers to ``snapshot``."""
     whole = Persist(state.hard, None, state.log)
     return (owner, Base(state.base, snapshot), whole, Sealed())
 
@@ -128,7 +128,7 @@ def disk_lost(incarnation: Incarnation) -> DurableState:
 
 
 class _Replay:
-    """The state that the records so far amount to."""
+    """The state that results from the records replayed so far."""
 
     def __init__(self) -> None:
         self.owner: Owner | None = None

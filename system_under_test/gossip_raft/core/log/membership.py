@@ -120,9 +120,10 @@ def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[No
 def obstacle_to_loss(
     node: NodeId, memberships: Iterable[Membership], sound: Collection[NodeId], *, stays: bool
 ) -> str | None:
-    """Return why ``node`` must not lose its disk (``stays``) or its membership; ``None`` if it may.
+    """Return why wiping or removing ``node`` is unsafe, or ``None`` if it is safe.
 
-    No cluster survives the loss of a majority, so this checks the membership of every running node.
+    If ``stays`` is true, the node loses its disk but stays a member; otherwise it is removed. A
+    majority of the voters must remain sound in each of ``memberships``, one per running node.
     ``sound`` are the nodes that are running and have lost no data.
     """
     for membership in memberships:

@@ -1,4 +1,7 @@
-"""The raw entries that clients can still read: a window of the newest ones (PROTOCOL D11)."""
+"""The raw entries that clients can still read: a window of the newest ones (PROTOCOL D11).
+
+A raw entry holds ``Raw`` commands: JSON texts that are stored but not interpreted.
+"""
 
 from __future__ import annotations
 

@@ -3,9 +3,9 @@
 Such a node may have voted and reported positions, and has forgotten both, while old messages that
 say so may still be under way. It takes no part in decisions until these two conditions hold:
 
-1. Every other member has shown that it knows this new life. From then on none of them counts a
-   record of a former life, and a node that could still win by a forgotten vote is in a term that we
-   know.
+1. Every other member has shown that it knows our new incarnation. From then on no member counts a
+   gossip record of an earlier one, and we know the term of every candidate that could still win
+   with a vote that we forgot.
 2. After that, a leader of our term announced a commit point of its term, and our log has it on
    disk. So our log holds all that was committed with the help of forgotten positions.
 
@@ -32,7 +32,7 @@ class Recovery:
         self._target: LogIndex | None = None
 
     def hear(self, message: Message) -> None:
-        """Learn from ``message``, whose envelope was merged, whether a peer knows our new life."""
+        """Note whether the sender knows our new incarnation; its gossip is already merged."""
         state = self._state
         if not state.recovering:
             return
@@ -56,7 +56,7 @@ class Recovery:
 
     @property
     def _all_know_us(self) -> bool:
-        """Return whether all members that our log names so far know our new life."""
+        """Return whether all members that our log names so far know our new incarnation."""
         return self._know_us.issuperset(self._state.peers)
 
     def _look_for_target(self, peer: NodeId) -> None:

@@ -65,8 +65,8 @@ NOT_DENIED: Final = (Nanos(0), Nanos(0))
 class Puller:
     """The follower's end of replication.
 
-    1. There is one pull at a time, and a lost one is given up at its deadline. If the source had an
-       answer, it is repeated before that, with twice the patience each time.
+    1. There is one pull at a time, and a lost one is given up at its deadline. If the source is
+       known to be ahead of us, the pull is retried until then, with exponential backoff.
     2. Entries are taken only from the pull under way, and only where the log ends.
     3. The log is truncated only for a source with a higher last term.
     4. Where the source has compacted what we need, its snapshot is pulled instead, chunk by chunk.
@@ -94,7 +94,7 @@ class Puller:
         """The inputs of the last check that confirmed the current source."""
         self._role: Role | None = None
         self._pulls = False
-        """The value of ``_may_pull`` in ``_role``."""
+        """The cached value of ``_may_pull``, computed when our role was ``_role``."""
         self.source: NodeId | None = None
         self._recorded_source: NodeId | None = None
         self.wake_at = NEVER
@@ -147,7 +147,7 @@ class Puller:
             elif self._overtaken(self._pull.source):
                 self._pull = None
             elif self._is_due_by_now(self._pull):
-                # The source has an answer only now, so its time counts from now on.
+                # The source had no entries for us until now, so start timing its answer here.
                 deadline = min(self._pull.deadline, state.now + self._timeout)
                 patience = self._patience(self._pull.source)
                 due = min(deadline, state.now + patience)
@@ -202,7 +202,7 @@ class Puller:
         return record is not None and record.last > self._state.log.last
 
     def _is_due_by_now(self, pull: Pull) -> bool:
-        """Return whether a source that had no answer when asked is known to have one by now."""
+        """Return whether gossip shows that the source of a held-back pull now has new entries."""
         return (
             pull.patience is None
             and self._is_ahead(pull.source)
@@ -242,7 +242,7 @@ class Puller:
         if not self._take_answer(message):
             return
         if not state.rules.may_truncate(state.log.last, mismatch.last):
-            self._deny(NodeId(message.source))  # It is behind: no reason to truncate (D2).
+            self._deny(NodeId(message.source))  # The source is behind: do not truncate (D2).
             return
         keep = common_point(state.log.runs, mismatch.runs)
         if keep.index < mismatch.base.index and state.rules.installs_snapshot(
@@ -290,7 +290,7 @@ class Puller:
     def _want(self, source: NodeId, snapshot: Position) -> None:
         state = self._state
         if not state.rules.installs_snapshot(self._transfer.position, state.committed_known):
-            self._transfer.forget()  # Its entries have come in another way.
+            self._transfer.forget()  # We already have the entries that the old transfer covers.
         self._transfer.want(source, snapshot)
 
     def _take_answer(self, message: Message) -> bool:
@@ -374,7 +374,7 @@ class Puller:
         return is_there and self._state.now >= until
 
     def _overtaken(self, source: NodeId) -> bool:
-        """Return whether the pull under way asks the wrong node, as the leader is within reach."""
+        """Return whether to leave ``source`` for the leader, or for a better place in a chain."""
         leader, limits_chains = self._state.leader, self._limits_chains
         if leader is None or (leader == source and not limits_chains):
             return False

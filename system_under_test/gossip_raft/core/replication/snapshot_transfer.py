@@ -43,7 +43,7 @@ class SnapshotReceiver:
         return PullSnapshot(self._first.position, len(self._image), bytes_max)
 
     def meets(self, chunk: SnapshotChunk) -> bool:
-        """Return whether ``chunk`` is exactly what comes next, whoever asked for it."""
+        """Return whether ``chunk`` continues the image received so far."""
         is_same = self._first is None or _is_same(self._first, chunk)
         return is_same and chunk.offset == len(self._image)
 

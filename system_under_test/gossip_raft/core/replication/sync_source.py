@@ -5,8 +5,8 @@ but any source leaves the log sound. If all nodes choose at once from the same a
 
 1. No cycle forms: a source is never behind its child, and at equal positions it is nearer to the
    leader.
-2. A node keeps its place if it can, so that a settled topology stays. It leaves only for a place
-   that is as good and much nearer.
+2. A node keeps its source if it can, so that the topology is stable. It leaves a working source
+   only for the leader, or for one that is no deeper and has a much shorter round trip.
 3. The need for a source comes before the limits: a child too many is better than a node left
    behind.
 """
@@ -59,7 +59,8 @@ class Chains:
     def place(self, node: NodeId) -> int | None:
         """Return how many steps ``node`` is below the leader.
 
-        ``None`` means that it, or a node on the way up, has no place within the limits.
+        ``None`` means that it, or a node on the way up, has no path to the leader within
+        ``children_max`` and ``depth_max``.
         """
         depth = 0
         while node != self.leader:

@@ -1,4 +1,4 @@
-"""Decide which requests a node accepts: none that is too large, too late, or one too many.
+"""Decide which requests a node accepts: none that is too large, has expired, or overloads it.
 
 A refusal is definite (``Unavailable``): nothing was appended, and nothing will be.
 """

@@ -32,7 +32,8 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class WaitingRead:
     """A read that waits for its answer.
 
-    1. Only heartbeats from number ``after`` on were sent after it arrived.
+    1. Only heartbeats with a request ID of at least ``after`` can confirm the read, because only
+       they were sent after it arrived.
     2. ``index`` is the commit index to wait for, once the leader knows one.
     """
 
@@ -107,7 +108,7 @@ class Reads:
         self._confirmed[peer] = max(self._confirmed.get(peer, RequestId(0)), message.request)
 
     def tick(self) -> None:
-        """Repeat heartbeats that may be lost, since reads wait for them, and give up late reads."""
+        """Give up expired reads. If others still wait, resend the heartbeats that confirm them."""
         if self.waiting:
             self._give_up_late()
         if self.waiting:

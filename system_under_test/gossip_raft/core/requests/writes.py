@@ -117,7 +117,7 @@ class Writes:
                     self._tell(waiter, Lost("the deadline passed before the entry was committed"))
 
     def _known(self, session: Session) -> Results | Lost | Position | None:
-        """Return the fate or the position of a request that came before; ``None`` if it is new."""
+        """Return a repeated request's answer, or its log position if pending; ``None`` if new."""
         rules = self._state.rules
         first = self._machine.answer_of(session.client)
         if first is not None and rules.is_repeat(session.sequence, first.sequence):

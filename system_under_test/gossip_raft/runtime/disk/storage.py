@@ -279,7 +279,7 @@ class FileStorage:
             self._files.link(wal, kept)
 
     def _note_identity(self) -> None:
-        """Write the file that later reveals that a log is missing."""
+        """Write the identity file, by which a later start can tell a lost log from a new node."""
         identity = self._directory.identity
         if not identity.exists():
             text = f"{self._owner.cluster} {self._owner.node}\n".encode()
@@ -333,7 +333,7 @@ class FileStorage:
         self._end += len(record)
 
     def _rewrite(self, state: DurableState, snapshot: Snapshot | None) -> None:
-        """Replace the log by one that amounts to ``state``; write ``snapshot`` first, if any."""
+        """Replace the log by a new one that holds ``state``; write ``snapshot`` first, if any."""
         name = self._name
         if snapshot is not None:
             data = encode_snapshot(self._owner, snapshot)

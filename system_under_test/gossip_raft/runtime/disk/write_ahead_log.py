@@ -70,7 +70,7 @@ def persist_record(persist: Persist, offset: int) -> bytes:
 
 
 def log_anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> bytes:
-    """Return a whole log that amounts to ``state``, whose snapshot is in the file ``snapshot``."""
+    """Encode a rewritten log that holds ``state``, whose snapshot is in the file ``snapshot``."""
     data = b""
     for record in anew(owner, state, snapshot):
         data += frame(len(data), _encode(record))

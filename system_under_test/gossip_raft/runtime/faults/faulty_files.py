@@ -22,7 +22,8 @@ class FaultyFiles(Files):
 
     1. While the disk is full, only the space that is freed meanwhile can be used.
     2. When the power is lost, each open file loses what was written after the start of its last
-       sync, and the process ends. Names are not lost, because file systems keep them in order.
+       sync, and the process ends. Directory entries are not lost, because file systems keep them in
+       order.
     3. A condition that is imposed or lifted affects every operation that begins afterwards.
 
     It may be used from two threads at once, as storage does.

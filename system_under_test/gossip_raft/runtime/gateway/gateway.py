@@ -166,7 +166,7 @@ class GatewayService:
         self._sessions = 0
         self._requests = 0
         self._operations = 0
-        """Number of writes under way. Too many at once would keep a node from hearing its peers."""
+        """Number of operations in the writes under way. Too many at once would stall a node."""
         self._idle: list[SessionRunner] = []
         self._busy: dict[ClientId, SessionRunner] = {}
         self._server: Server | None = None

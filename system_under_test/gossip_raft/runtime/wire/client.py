@@ -113,7 +113,7 @@ class Connections:
             raise CodecError(problem)
         peer = self._peer(message.target)
         try:
-            # At most half of the time, so that the caller still learns that nothing was sent.
+            # Connect for at most half the timeout, so the caller learns in time that nothing left.
             async with asyncio.timeout(min(CONNECT_TIMEOUT_S, timeout_s / 2)):
                 connected = await peer.connected()
         except TimeoutError:
@@ -190,7 +190,7 @@ class SessionRunner:
                 sent.cancel()
 
     def acknowledge(self, ack: AckEntries) -> None:
-        """Accept the answer to the current write, which the cluster sent in a call of its own."""
+        """Accept the answer to the current write, which came in a separate AckEntriesRPC."""
         asked = self._asked
         if asked is None or not isinstance(asked.body, PutEntries):
             return

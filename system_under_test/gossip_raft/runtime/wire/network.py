@@ -211,7 +211,7 @@ class GrpcNetwork:
 
     def _objection(self, identity: str, message: Message) -> str | None:
         if identity == CLIENTS and not isinstance(message.body, ClientRequest):
-            # A node may be unknown to our log yet, but a client must not pose as a node.
+            # A client could otherwise pose as a new node whose name we do not know yet.
             return "the certificate of clients does not allow messages between nodes"
         members = {self._node, *self._addresses}
         if self._is_node(message.source):

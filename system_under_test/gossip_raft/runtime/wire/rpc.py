@@ -215,7 +215,7 @@ class Service:
         return call
 
     def handlers(self) -> dict[str, grpc.RpcMethodHandler[Any, Any]]:
-        """Return the handlers for gRPC: one for each method, and one for streams between nodes."""
+        """Return the handlers for gRPC: one for each method, plus ExchangeRPC on nodes."""
         handlers: dict[str, Any] = {
             name: grpc.unary_unary_rpc_method_handler(self._alone(name)) for name in self._methods
         }

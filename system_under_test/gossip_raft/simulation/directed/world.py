@@ -12,7 +12,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     tick [NODES] MS               move their clocks on, and let them act on it
     run MS                        tick all nodes at every heartbeat, and deliver everything
     campaign NODE                 let its election timeout pass
-    elect NODE [OTHERS]           let all, or just those, compare notes and forget the last
+    elect NODE [OTHERS]           all nodes (or NODE and OTHERS) gossip and time out on the last
                                   leader; NODE campaigns; stabilize (among them)
     put NODE CLIENT#SEQ COMMAND [+ COMMAND ...] [to ADDRESS] [within MS]
     read NODE KEYS... [local | lease] [within MS]     ``within``: the client's deadline
@@ -32,7 +32,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     slow NODE / sync NODE         hold each write until the next ``sync``; a crash ends this
     limit BYTES                   limit the entries in one message; a larger one cannot be sent
     image NODE                    show its newest snapshot
-    log / status / members / suspects / gossip NODE / flight       look
+    log / status / members / suspects / gossip NODE / flight       show that state
     claim WORDS                   complain unless it is so; see ``claims``
     anew                          forget everything, to tell another story
     quietly COMMAND               show only the status after it
@@ -148,7 +148,7 @@ class DirectedWorld:
         return "\n".join(self._lines)
 
     def say(self, line: str, *, chatter: bool = False) -> None:
-        """Print ``line``, after the heading if that is due; print chatter only if ``verbose``."""
+        """Add ``line`` to the output, after any pending heading; ``chatter`` only if verbose."""
         if chatter and not self.verbose:
             return
         if self._heading:
