@@ -12,7 +12,7 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Invalid, Observations, Verdict, concluded
+from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, concluded
 from hearsay.histories.call import NOTHING, Failed, Ok, Read, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
@@ -80,6 +80,8 @@ class InsertChecker:
             return others
         # If no insert succeeded, a refusal may have had any reason.
         losers = sum(key.losers for key in keys.values() if key.winners)
+        if isinstance(others, Inconclusive) and losers and not found_by_many:
+            return others
         return concluded(
             found_by_many, Observations(used=losers, what="inserts that came too late")
         )

@@ -153,6 +153,7 @@ class Orders:
             causal=demand.by != "atomic",
             sessions=PROCESS not in demand.without,
             converges=self._lists or demand.by != "past",
+            lists=self._lists,
         )
 
     def _cycles_tell(self, demand: Demand) -> bool:

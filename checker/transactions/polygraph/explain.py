@@ -148,10 +148,15 @@ class Reasons:
             seen, reader = entry.get((key, version)), int(writes.txn_of[m])
             if seen is not None and reader != seen.writer:
                 self._readers.setdefault(seen, []).append(reader)
-                why = f"{_name(reader)} read {self._words.key(key)} from {_name(seen.writer)}"
-                step = _step(seen.writer, reader, WR, key)
-                edge = _Edge((reader, 0), why, is_known_of=True, step=step)
-                self._add((seen.writer, self._commit), edge)
+                self._take_read(seen.writer, reader, key)
+        graph = self._inferred.graph  # It also has the reads that follow an own append.
+        for at in np.flatnonzero(graph.kind == WR):
+            self._take_read(int(graph.src[at]), int(graph.dst[at]), int(graph.key[at]))
+
+    def _take_read(self, writer: int, reader: int, key: int) -> None:
+        why = f"{_name(reader)} read {self._words.key(key)} from {_name(writer)}"
+        edge = _Edge((reader, 0), why, is_known_of=True, step=_step(writer, reader, WR, key))
+        self._add((writer, self._commit), edge)
 
     def _take_clients(self, without: tuple[int, ...]) -> None:
         columns = self._inferred.columns

@@ -22,7 +22,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.transactions.cycles.graph import Graph, adjacency
 from hearsay.checker.transactions.engine import engine
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.kernels import PROCESS
+from hearsay.checker.transactions.kernels import PROCESS, WR
 from hearsay.checker.transactions.polygraph.knowledge import (
     Bits,
     Clocks,
@@ -46,6 +46,7 @@ def knows_no_better(
     causal: bool,
     sessions: bool,
     converges: bool,
+    lists: bool,
 ) -> Solution:
     """Decide whether no transaction missed what it knew of.
 
@@ -61,6 +62,7 @@ def knows_no_better(
         causal: Whether a transaction knows of all that was known to those that it knows of.
         sessions: Whether a transaction knows of the earlier ones of its process.
         converges: Whether all must agree on one order of the writes.
+        lists: Whether reads answer lists.
 
     Cost: O(n log n), times the number of clients if ``causal``. If clocks cannot decide, one bit
     for each pair of transactions.
@@ -71,6 +73,8 @@ def knows_no_better(
     if not causal:
         processes = inferred.columns.process if sessions else None
         return _fit(polygraph, [overwritten_at_once(accesses, processes, run)], run)
+    if lists:  # A read after an own append also shows whose appends came before.
+        read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
     chains = chains_of(inferred, run)
     if chains.count and chains.count * CHAINED_FROM <= accesses.txns:
         # Suppose first that each transaction knew of all earlier ones of its client. A history

@@ -37,6 +37,13 @@ def test_readers_who_insert_nothing_are_judged_as_well() -> None:
     assert [anomaly.kind for anomaly in verdict.anomalies] == ["G1a"]
 
 
+def test_a_history_whose_serializability_is_undecided_is_not_valid() -> None:
+    again = "1: txn { read k.a; read k.b; append k.a 1 } -> [1] | [] [6, 7]"
+    verdict = InsertChecker().check(parse_history(FIRST + again), Budget(deadline=lambda: True))
+    assert isinstance(verdict, Inconclusive)
+    assert isinstance(judged(FIRST + again), Valid)
+
+
 def test_without_a_second_client_or_without_a_first_nothing_is_known() -> None:
     other = "1: txn { read j.a; read j.b; append j.b 2 }: failed (no leader) [6, 7]"
     assert isinstance(judged(FIRST), Inconclusive)

@@ -172,3 +172,12 @@ def test_a_read_after_an_own_write_can_break_read_committed(
 ) -> None:
     text = f"0: txn {{ {one} [0, 9]\n1: txn {{ {other} [0, 9]"
     assert anomaly in [found.kind for found in broken(text, "read-committed", workload).anomalies]
+
+
+def test_a_read_after_an_own_append_adds_to_the_causal_past() -> None:
+    text = """
+        0: txn { append x 1; append y 1 }             [0, 30]
+        1: txn { append x 2; read x } -> [1, 2]       [0, 10]
+        1: read y -> nil                              [20, 30]"""
+    (found,) = broken(text, "strong-session-causal-cerone", "append").anomalies
+    assert found.evidence == (0, 1, 2)
