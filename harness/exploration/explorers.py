@@ -44,10 +44,11 @@ STREAMS: Final = (
     "world/clocks",
 )
 """The names of all random streams of a simulated run."""
-MACHINERY: Final = ("node", "network", "disk")
+MACHINERY: Final = ("node", "network", "disk", "clock")
 """Fields of ``WorldOptions`` that must be replaced together.
 
-They are drawn to fit each other: time-outs fit links and disks, and batch sizes fit links.
+They are drawn to fit each other: time-outs fit links and disks, batch sizes fit links, and leases
+fit the drift of clocks.
 """
 
 
@@ -229,7 +230,7 @@ def _mutated(rng: random.Random, plan: Plan, other: Plan, fresh: Plan) -> Plan:
         case chance if chance < 0.8:
             return _reseeded(rng, plan, fresh)
         case chance if chance < 0.93:
-            parts = rng.choice((MACHINERY, MACHINERY, ("clock",), ("rare",)))
+            parts = rng.choice((MACHINERY, MACHINERY, MACHINERY, ("rare",)))
             drawn = {part: getattr(fresh.world, part) for part in parts}
             return refitted(replace(plan, world=replace(plan.world, **drawn)))
         case _:

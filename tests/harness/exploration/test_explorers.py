@@ -75,6 +75,7 @@ def test_what_is_exchanged_fits_what_stays() -> None:
     for plan in descend:
         limits = plan.world.network.entries_bytes_max, plan.world.node.get("batch_bytes_max")
         assert limits.count(None) in {0, 2}
+        assert plan.world.clock.drift_max_ppm <= 4_000 or "clock_drift_max_ppm" in plan.world.node
     assert len({plan.world.network.entries_bytes_max for plan in descend}) == 2
 
 
