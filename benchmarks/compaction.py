@@ -46,7 +46,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connection
 from hearsay.system_under_test.names import Nanos, NodeId
 
 CLUSTER: Final = "compaction"
-KEYS: Final = 1_000
+KEYS: Final = 500
 ROWS: Final = 10
 HARNESS_FILES: Final = frozenset({"trace.jsonl", "server.log", "ballast"})
 JOIN_MAX_S: Final = 60.0
@@ -87,7 +87,9 @@ class Cluster:
         try:
             for number in numbers:
                 command = (
-                    Raw(f'{{"n": {number}}}') if number % 2 else Put(f"k{number % KEYS}", number)
+                    Raw(f'{{"n": {number}}}')
+                    if number % 2
+                    else Put(f"k{number // 2 % KEYS}", number)
                 )
                 ending = await client.call(Execute((command,)))
                 if not isinstance(ending, CallAnswered):

@@ -106,15 +106,25 @@ class _Table:
         if isinstance(fault, HealAll):
             problem = "not needed: every schedule ends by healing all; set the time with heal_at"
             raise self._wrong("kind", problem)
-        known = {"kind", *fault.__struct_fields__}
-        for name, stored in zip(given, told, strict=True):
-            if stored not in known:
-                fields = ", ".join(sorted(_WHEN | known))
-                raise self._wrong(name, f"unknown field; choose one of {fields}")
+        self._require_known(given, fault, ())
         return fault
+
+    def _require_known(self, given: Mapping[str, Any], made: msgspec.Struct, path: Field) -> None:
+        """Refuse fields that ``made`` lacks, also in nested tables: msgspec ignores them."""
+        known = {str(made.__struct_config__.tag_field), *made.__struct_fields__}
+        for name, value in given.items():
+            (stored,) = _as_stored({name: value})
+            if stored not in known:
+                fields = ", ".join(sorted(known if path else _WHEN | known))
+                place = (*self._place, *path, name)
+                raise _wrong(self._text, place, f"unknown field; choose one of {fields}")
+            if isinstance(value, dict):
+                self._require_known(value, getattr(made, stored), (*path, name))
 
     def _invalid(self, error: msgspec.ValidationError) -> MalformedSchedule:
         where, problem = misfit_of(error)
+        if len(where) > 1 and isinstance(self._table.get(str(where[0])), dict):
+            problem = f"{where[1]}: {problem}"
         stored = str(where[0]) if where else ""
         if not stored and (named := re.match(r"(\w+): ", problem)):
             stored, problem = named[1], problem[named.end() :]

@@ -48,7 +48,7 @@ class LineRelay:
         gate.counts.requests_repeated += fate.copies > 1
         gate.counts.requests_delayed += fate.late_ns > 0
         if fate.late_ns:
-            self._late.append(message._replace(due=message.due + fate.late_ns / 1e9))
+            self._late += [message._replace(due=message.due + fate.late_ns / 1e9)] * fate.copies
         elif not fate.lost:
             self._send(message, fate.copies)
 

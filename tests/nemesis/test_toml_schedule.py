@@ -96,6 +96,8 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
         ('"30 ms"', '"0 ms"', "21: latency: 0 is not above 0"),
         ('"30 ms"', "30.5", "21: latency: 30.5 is not a time"),
         ('jitter = "500 us"', 'juttir = "500 us"', "22: juttir: unknown field; choose one of at,"),
+        ('"leader"', '"leader"\nhow = { condition = "cut", los = 1 }', "9: los: unknown field"),
+        ('target = "leader"', "how = {}", "8: how: condition: is missing"),
         ("times = 3", "times = 0", "29: times: 0 is not a positive whole number"),
         ('every = "250 ms"\n', "", "28: times: needs the field 'every'"),
         (

@@ -10,7 +10,14 @@ from hearsay.checker.base import Checker
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.limits import not_one_of
-from hearsay.nemesis.kinds import ANY_SYSTEM, FAULT_KINDS, variants_of
+from hearsay.nemesis.kinds import (
+    ANY_CLOCK,
+    ANY_FILES,
+    ANY_LINES,
+    ANY_SYSTEM,
+    FAULT_KINDS,
+    variants_of,
+)
 from hearsay.system_under_test.names import NodeId
 from hearsay.workloads.catalogue import WORKLOADS, about, options, workload
 from hearsay.workloads.options import Option
@@ -80,6 +87,8 @@ def _show_fault(kind: str, *, as_json: bool) -> ExitCode:
 
 def _systems(kind: str) -> str:
     """Return which systems can suffer faults of ``kind``."""
+    if kind in (*ANY_CLOCK, *ANY_LINES, *ANY_FILES):
+        return "some systems"
     return "any system" if kind in ANY_SYSTEM else "Hearsay's cluster"
 
 

@@ -129,8 +129,11 @@ class NodeProcess:
             spec.id, NODE_MODULE, arguments, log, on_death, obeys=spec.suffers
         )
         self._conditions: list[MachineCondition] = []
-        self._hindered: dict[MachineCondition, int] = {}
-        """For each condition, how many file operations were slowed or failed before it began."""
+        self._hindered: dict[MachineCondition, int | None] = {}
+        """For each condition, how many file operations were slowed or failed before it began.
+
+        The number is ``None`` if the node was paused and could not tell.
+        """
         self._is_to_end = False
         self._started: Started | None = None
 
@@ -177,7 +180,7 @@ class NodeProcess:
         """
         self._conditions.append(condition)
         told = await self._suffer(Impose(condition))
-        self._hindered[condition] = told.get("hindered", 0)
+        self._hindered[condition] = told.get("hindered")
         if not told or not isinstance(condition, CLOCK_CONDITIONS):
             return Evidence()
         return Evidence(f"its clock is off by {told['clock_off_ns'] / 1e6:+,.0f} ms", effect=True)
@@ -201,7 +204,9 @@ class NodeProcess:
                 if ended
                 else Evidence()
             )
-        hindered = told["hindered"] - self._hindered.pop(condition, 0)
+        if (before := self._hindered.get(condition, 0)) is None:
+            return Evidence(effect=None if told["hindered"] else False)
+        hindered = told["hindered"] - before
         return Evidence(f"slowed or failed {hindered:,} file operations", hindered > 0)
 
     async def heal_clock(self) -> None:

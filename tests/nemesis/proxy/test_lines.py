@@ -59,6 +59,13 @@ def test_a_late_message_is_overtaken_and_arrives_when_it_is_due() -> None:
     assert lines.to_server == b"next\nlate\n"
 
 
+def test_a_late_message_can_be_repeated_too() -> None:
+    lines, _ = relay(Weather(straggling=1.0, duplication=1.0))
+    lines.receive(True, b"late\n", 0.0)
+    lines.let_all_go()
+    assert lines.to_server == b"late\nlate\n"
+
+
 def test_a_cut_drops_what_is_late_in_its_direction() -> None:
     lines, _ = relay(Weather(straggling=1.0))
     lines.receive(True, b"late\n", 0.0)

@@ -266,8 +266,8 @@ def test_a_small_file_is_judged_without_what_takes_long_to_import(
         "from pathlib import Path\n"
         "from hearsay.checker.base import Budget\n"
         "from hearsay.harness.cli.inspecting.check import FileOptions, check_file\n"
-        "from hearsay.harness.judging.question import Asked\n"
-        f"options = FileOptions(asked=Asked(workload={workload!r}))\n"
+        "from hearsay.harness.judging.question import CheckOptions\n"
+        f"options = FileOptions(asked=CheckOptions(workload={workload!r}))\n"
         f"code = check_file(Path({str(path)!r}), options, Budget(), as_json=True)\n"
         f"print(code, [name for name in {without} if name in sys.modules])\n"
     )
