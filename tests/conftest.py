@@ -15,6 +15,7 @@ import os
 import pytest
 from hypothesis import settings
 
+from hearsay.harness.garbage_collection import collect_seldom
 from hearsay.harness.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
 
@@ -29,6 +30,7 @@ settings.register_profile("nightly", deadline=None, print_blob=True, max_example
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "quick"))
 
 use_kernel_cache()
+collect_seldom()
 
 ASKED_FOR = ("browser", "deep")
 
@@ -57,6 +59,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if unwanted:
         config.hook.pytest_deselected(items=unwanted)
         items[:] = [item for item in items if item not in unwanted]
+
+
+def pytest_collection_finish() -> None:
+    """Keep the garbage collector from scanning all modules and tests again and again."""
+    collect_seldom()
 
 
 @pytest.fixture
