@@ -1,4 +1,4 @@
-"""Check that each kind of call was answered at least once, and so was one of the final reads."""
+"""Check that at least one call of each kind, and at least one final read, was answered."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from hearsay.histories.history import History
 def check_answers(history: History) -> Verdict:
     """Return ``Inconclusive``, with the reason, if some kind of call was made but never answered.
 
-    Such a run shows nothing about those calls, however many others succeeded.  The same holds if no
-    read was answered after every fault was healed: then nobody knows which data survived.
+    Such a run shows nothing about those calls, however many others succeeded.  The verdict is also
+    inconclusive if final reads were made but none was answered: it is unknown which data survived.
     """
     called = Counter(type(op.call) for op in history.ops)
     answered = {type(op.call) for op in history.ops if isinstance(op.outcome, Ok)}

@@ -1,7 +1,7 @@
 """Check that a cluster keeps serving while faults leave a majority of its nodes undisturbed.
 
-Such an outage breaks no safety invariant, and it ends once every fault is healed, so no other
-checker notices it.  This one judges what the nodes did while the faults were active.
+An outage under such faults breaks no safety invariant, and it ends once every fault is healed, so
+no other checker notices it.  This one judges what the nodes did while the faults were active.
 """
 
 from __future__ import annotations
@@ -74,9 +74,10 @@ class Patience:
 class Tenure:
     """The period [since, until] in which ``node`` led ``term``.
 
-    A trace does not tell when its node died.  So the node may have kept leading after ``until``,
-    but not after ``gone``.  Both are infinite if it still led when its trace ended.  ``ended``
-    tells whether it stepped down, rather than stopped or died.
+    A trace does not tell when its node died.  For a leader that died, ``until`` is the time of its
+    last event and ``gone`` that of its restart; otherwise the two are equal.  Both are infinite if
+    the node still led when its trace ended.  ``ended`` tells whether it stepped down, rather than
+    stopped or died.
     """
 
     node: str
@@ -101,9 +102,10 @@ def check_availability(
     5. Election time-outs are random: the nodes do not all wait equally long before they campaign.
     6. A node that campaigns without a pre-vote, because the leader asked it to, is elected.
 
-    Each rule is judged only where the cluster had as much time as ``patience`` allows.  Nothing is
-    expected while faults of other kinds are active (lossy links, changes of the membership), nor
-    after faults that leave lasting damage.
+    Each rule is judged only where the cluster had as much time as ``patience`` allows.  Rule 2 is
+    skipped if any fault of the run transfers the leadership.  Nothing is expected while faults of
+    other kinds are active (lossy links, changes of the membership), nor after faults that leave
+    lasting damage.
 
     Cost: O(n log n) in the number of events, as long as leaderships are few.
     """
@@ -163,7 +165,7 @@ class _Peace:
         return spans if all(span.calm for span in spans) else None
 
     def undisturbed(self, since: float, until: float) -> frozenset[str]:
-        """Return the nodes that no fault took out in [since, until].
+        """Return the nodes that were available throughout [since, until].
 
         The set is empty if they are not a majority, or if nothing is expected of the cluster.
         """
@@ -243,11 +245,11 @@ class _Life:
         self.led: list[tuple[int, int, int]] = []
         """(time, term, index) of each entry that it appended as a leader."""
         self.commits: list[tuple[int, int]] = []
-        """(time, index) of each commit point, both ascending."""
+        """(time, index) of each commit point, in the order of the trace."""
         self.waits: list[tuple[int, int]] = []
-        """(since, until) whenever it waited for nothing but its election time-out.
+        """(since, until) of each election time-out that the node waited out in full.
 
-        That is from the start of the run to its first campaign, or between two campaigns.
+        Such a wait lasts from the start of the run, or from a campaign, to the next pre-vote.
         """
         self.asked: list[tuple[int, int]] = []
         """(time, term) of each campaign without a pre-vote: the leader had asked for it."""
@@ -318,7 +320,7 @@ class _Life:
 def _leaderless(
     peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield the times when an undisturbed majority had no leader (rule 1)."""
+    """Yield an anomaly for each period in which an undisturbed majority had no leader (rule 1)."""
     for span in peace.spans:
         by = span.since + patience.elect
         # A fault that begins exactly at the end of the period does not disturb it.
@@ -343,7 +345,7 @@ def _leaderless(
 def _needless(
     peace: _Peace, terms: Steps[int], leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield undisturbed leaders that were replaced (rule 2)."""
+    """Yield an anomaly for each undisturbed leader that was replaced (rule 2)."""
     for led in leaderships:
         if peace.transfers:
             return  # Transfers are journaled only afterwards, so any step-down may be due to one.
@@ -372,7 +374,7 @@ def _needless(
 def _stubborn(
     peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield leaders that kept leading after they were cut off (rule 3)."""
+    """Yield an anomaly for each leader that kept leading too long after it was cut off (rule 3)."""
     for node, since, until in peace.isolations:
         by = since + patience.abdicate
         spans = peace.over(since, by) if by <= until else None
@@ -416,7 +418,7 @@ def _unprepared(
     leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield leaders that handed over to a node that then lost its election (rule 6)."""
+    """Yield an anomaly for each leadership transfer whose election no node won (rule 6)."""
     won = {led.term for led in leaderships}
     for life in lives:
         for at, term in life.asked:
@@ -444,7 +446,10 @@ def _stalled(
     leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield entries whose commit came too late, on the leader or an undisturbed node (rule 4)."""
+    """Yield an anomaly for each leadership in which an entry was not committed in time (rule 4).
+
+    The commit must be known to the leader, and to every node that no fault has hit so far.
+    """
     for led in leaderships:
         life = lives[led.node]
         for at, term, index in life.led:

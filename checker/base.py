@@ -15,7 +15,7 @@ State = TypeVar("State", bound=Hashable)
 
 @dataclass(frozen=True, slots=True)
 class Inconsistent:
-    """The answer is impossible in that state; ``reason`` says why: "register held 3"."""
+    """The result of ``Model.step`` for an impossible answer, with a reason: "register held 3"."""
 
     reason: str
 
@@ -36,7 +36,7 @@ class Model(Protocol[State]):
     def step(self, state: State, call: Call, outcome: Ok | None) -> State | Inconsistent: ...
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        """Return whether the call leaves every state in which this answer is possible unchanged."""
+        """Return whether ``call`` never changes the state when it has this ``outcome``."""
         ...
 
     def describe(self, state: State) -> str: ...
@@ -139,7 +139,7 @@ class Budget:
 
 
 def answers_in(history: History) -> Observations:
-    """Return how many answers of ``history`` observed something; if none did, also why.
+    """Count the answers in ``history`` that revealed state; if none did, add the reasons.
 
     Cost: O(n).
     """

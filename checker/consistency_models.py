@@ -205,7 +205,7 @@ def weakest_of(models: Iterable[str]) -> tuple[str, ...]:
 
 
 def strongest_without(ruled_out: Iterable[str]) -> tuple[str, ...]:
-    """Return the strongest models that remain possible, among those that are tested."""
+    """Return the strongest models that are in neither ``ruled_out`` nor ``UNTESTED``."""
     possible = frozenset(IMPLIES) - frozenset(ruled_out) - UNTESTED
     covered = {weaker for model in possible for weaker in implied_by(model) - {model}}
     return in_order(possible - covered)

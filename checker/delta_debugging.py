@@ -1,4 +1,4 @@
-"""Shrink a failing input while it still fails: lists by delta debugging, values by descent.
+"""Shrink a failing input while it still fails: lists by delta debugging, other values greedily.
 
 ``fails`` tells whether a variant shows the same failure.  It is called often, and for some variants
 twice, so callers should cache its answers.  All searches are deterministic.
@@ -13,7 +13,8 @@ Item = TypeVar("Item")
 Value = TypeVar("Value")
 
 SUBSETS_MAX: Final = 8
-"""``ddmin`` tests each chunk alone only up to this many chunks: small ones rarely fail alone."""
+"""Once ``ddmin`` has split its list into more parts than this, it no longer tries each part by
+itself: small parts rarely fail alone."""
 
 
 def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> tuple[Item, ...]:

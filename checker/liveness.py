@@ -23,7 +23,7 @@ SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
 """Faults that lose no data that a node was told is durable."""
 
 ELECTIONS_TOLD: Final = 3
-"""How many of the latest elections to describe; those before failed for the same reason."""
+"""How many of the latest elections to describe when the cluster does not settle."""
 
 
 def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
@@ -31,8 +31,8 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
 
     Invalid if a node died that nobody killed, if a node logged a line that must not be there, if a
     node lost what it had written although its disk was spared, or if the healed cluster did not
-    settle; the anomaly then says which node waited for which, and how the last elections went.
-    Inconclusive if the run ended too early to tell.
+    settle (agree on one leader and one log).  In the last case the anomaly says which node waited
+    for which, and how the last elections went.  Inconclusive if the run ended too early to tell.
     """
     seen = tuple(events)
     deaths = [event for event in seen if isinstance(event, NodeDied)]

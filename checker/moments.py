@@ -20,7 +20,8 @@ def in_time(verdict: Verdict, history: History) -> Verdict:
 def visible_at(anomaly: Anomaly, history: History) -> int | None:
     """Return when ``anomaly`` became visible; ``None`` if that is unknown.
 
-    That is when its culprit was answered or, without a culprit, the last operation of its evidence.
+    That is ``anomaly.at`` if it is set, else the completion of the operation ``anomaly.culprit``,
+    else the last completion in the evidence (or the last invocation, if nothing completed).
     """
     if anomaly.at is not None:
         return anomaly.at

@@ -33,7 +33,7 @@ class Counts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Latency:
-    """Latency of answered operations, in nanoseconds; each quantile is a measured value."""
+    """Latency of answered operations, in nanoseconds; quantiles are not interpolated."""
 
     p50: Nanos
     p95: Nanos

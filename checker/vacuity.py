@@ -16,7 +16,7 @@ class VacuityChecker:
     Attributes:
         acknowledged_min: The fewest operations that must have been answered.
         observed_min: The fewest answers that must have revealed something of the state.
-        concurrency_min: The fewest operations that must once have been in flight together.
+        concurrency_min: The fewest operations that must have been in flight at the same time.
     """
 
     acknowledged_min: int = 1

@@ -47,8 +47,8 @@ class Anomaly:
         headline: The same in a few words, if ``explanation`` is too long for a title.
         diagnosis: What went wrong inside the cluster, if the nodes' traces prove it.
         details: Further lines: the events, the states that were possible.
-        at: When it became visible, in nanoseconds of the run.  Checkers of operations leave that to
-            ``in_time``; it stays ``None`` if the time is unknown.
+        at: When it became visible, in nanoseconds of the run.  If the checker does not set it,
+            ``moments.in_time`` does; it stays ``None`` if the time is unknown.
         since: When the events that led to it began, if that is known.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
@@ -151,7 +151,7 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
     Args:
         found: All anomalies; the first ``SHOWN_MAX`` of each kind are kept, the others are counted.
         observed: What the checker used, and what it left out.
-        note: What else was counted.
+        note: Further text for the verdict's note, such as "5 accounts".
     """
     if found:
         counts = Counter(anomaly.kind for anomaly in found)
@@ -201,10 +201,11 @@ def _listed(*parts: str) -> str:
 def combine(verdicts: Iterable[Verdict]) -> Verdict:
     """Merge verdicts: invalid beats inconclusive (Jepsen's "unknown"), which beats valid.
 
-    All anomalies and their notes are kept, but only the first inconclusive verdict, and only the
-    first valid verdict's note, which must fit into a sentence.  The anomalies are in the order in
-    which they became visible, so that every report names the same one first.  Without any verdict
-    the result is ``Inconclusive``: a run that checked nothing does not pass.
+    An invalid result has the anomalies and notes of all invalid verdicts.  An inconclusive result
+    is the first inconclusive verdict.  A valid result adds up all observations, but keeps only the
+    first note, to stay short.  The anomalies are in the order in which they became visible, so that
+    every report names the same one first.  Without any verdict the result is ``Inconclusive``: a
+    run that checked nothing does not pass.
     """
     anomalies: list[Anomaly] = []
     unknowns: list[Inconclusive] = []

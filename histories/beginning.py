@@ -53,7 +53,7 @@ def with_beginning(
 ) -> History:
     """Return the history with one more process, which writes the initial contents.
 
-    Its operations come before all others.
+    The operations of the new process come before all others.
 
     Args:
         history: A whole run.  Its operations are renumbered to follow the new ones.
@@ -62,7 +62,7 @@ def with_beginning(
             transactions' steps.  They decide which calls write the contents.
 
     Raises:
-        ValueError: An object of this kind cannot hold its value.  The message names the key.
+        ValueError: An initial value does not suit its object, such as a list for a register.
     """
     if not isinstance(contents, Mapping):
         contents = dict.fromkeys(_keys(history), contents)
@@ -192,9 +192,9 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 
 
 def tells_only_beginning(history: History) -> bool:
-    """Return whether the history shows nothing but the initial contents of its objects.
+    """Return whether there are observations, and all of them only reveal initial contents.
 
-    Each answer is then the first one about its object, and there is nothing to compare it with.
+    In such a history each is the first observation of some object: there is nothing to compare.
     """
     contents = first_seen(history)
     answered = [op for op in history.ops if observes(op.call, op.outcome)]
@@ -314,7 +314,7 @@ class _Seen:
         return self.put.get(key, set())
 
     def _not_put(self, key: str, answer: Value) -> Value:
-        """Return the part of ``answer`` that no call had put there; ``None`` if that is unknown."""
+        """Return the part of ``answer`` that no call wrote to ``key``; ``None`` if unknown."""
         there = self._there(key)
         if isinstance(answer, tuple):
             if key in self.versioned:

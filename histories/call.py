@@ -102,7 +102,7 @@ class Dequeue(Struct, frozen=True, gc=False, tag_field="f", tag="dequeue"):
 
 
 class Increment(Struct, frozen=True, gc=False, tag_field="f", tag="increment"):
-    """A call that adds ``by`` to the counter at ``key``.  It returns the sum, or no value."""
+    """A call that adds ``by`` to the counter at ``key``.  It may return the new total."""
 
     key: str
     by: int
@@ -155,8 +155,8 @@ class Send(Struct, frozen=True, gc=False, tag_field="f", tag="send"):
 class Poll(Struct, frozen=True, gc=False, tag_field="f", tag="poll"):
     """A step of a transaction that reads elements of the log ``key`` from offset ``start`` on.
 
-    Without ``start`` they may begin anywhere.  It returns one flat tuple: an offset, its element,
-    the next offset, its element ...
+    If ``start`` is ``None``, the poll may begin at any offset.  It returns one flat tuple: an
+    offset, its element, the next offset, its element ...
     """
 
     key: str
@@ -218,9 +218,9 @@ _ANSWERED: Final = frozenset({Read, Send, Poll})
 def observes(call: Call, outcome: Outcome) -> bool:
     """Return whether the outcome is an *observation*: whether it reveals something about the state.
 
-    A verdict rests on observations alone.  A read is one if it saw a value, by itself or within a
-    transaction.  Nil and empty collections do not count, because a client that reads the wrong
-    object gets them too.  An acknowledged write observes nothing.
+    The verdict *valid* needs observations.  A read, by itself or within a transaction, is an
+    observation if it saw a value.  Nil and empty collections do not count, because a client that
+    reads the wrong object gets them too.  An acknowledged write observes nothing.
     """
     if not isinstance(outcome, Ok):
         return False

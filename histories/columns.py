@@ -112,7 +112,7 @@ class Columns:
         self.f.flags.writeable = self.outcome.flags.writeable = False
 
     def only(self, rows: Int64s) -> Columns:
-        """Return the columns of these rows (ascending) alone.  Cost: O(n log n) in their number."""
+        """Return a copy with only the n ``rows``, which must ascend.  Cost: O(n log n)."""
         key, keys = in_order_of_first_use(self.key[rows][:, None])
         numbers = np.stack([self.argument[rows], self.expected[rows], self.result[rows]], axis=1)
         renumbered, values = in_order_of_first_use(numbers)
@@ -133,7 +133,7 @@ class Columns:
 
 
 def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
-    """Renumber from 0 in the order of first use: row by row, each from left to right.
+    """Renumber the elements by first occurrence, row by row: [[7, 3, 7]] becomes [[0, 1, 0]].
 
     ``NO_VALUE`` stays as it is.
 
@@ -158,7 +158,7 @@ def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
 
 
 def to_columns(ops: Sequence[Op]) -> Columns:
-    """Return the columns of these operations.  Cost: O(n)."""
+    """Convert operations to arrays with one row per operation.  Cost: O(n)."""
     keys: dict[str, int] = {}
     values = _Interner()
     number = values.number

@@ -8,7 +8,7 @@ class HistoryError(Exception):
 
 
 class MalformedHistory(HistoryError, ValueError):
-    """A history breaks a rule of its format.  The fault is with its author, not with this program.
+    """A history breaks a rule of its format.  This is bad input, not a bug in Hearsay.
 
     Attributes:
         problem: The mistake in words, without the place.

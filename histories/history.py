@@ -1,7 +1,7 @@
 """A finished history: the operations of all clients, and the faults that held meanwhile.
 
 Only large histories are kept as arrays, or turned into them.  A small one is judged without numpy,
-which takes longer to import than all of the judging.
+because importing numpy would take longer than the whole check.
 """
 
 from __future__ import annotations
@@ -59,8 +59,8 @@ class History:
 
     Build a whole run with ``of``, which checks the laws; the constructor does not.
 
-    ``ops`` is a tuple or equals one: a large history that is read from a file stays in columns and
-    makes an ``Op`` whenever one is accessed.
+    ``ops`` is a tuple, except for a large journal: that is read into a ``LazyOps``, which stores
+    arrays and builds an ``Op`` on each access.
 
     ``last_reads_from`` is when clients began their final reads, after all faults were
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
@@ -91,7 +91,7 @@ class History:
         return tuple(fault for fault in self.faults if fault.effect is not False)
 
     def only(self, indices: Iterable[int]) -> History:
-        """Return the part that consists of the operations with these indices.
+        """Return a history of only the operations with these indices.
 
         Raises:
             KeyError: No operation of this history has such an index.
@@ -106,7 +106,7 @@ class History:
         return self.ops[position]
 
     def by_key(self) -> Mapping[str, History]:
-        """Return one part per key, in the order of their first calls.  Each part has all faults."""
+        """Split the history by key, with keys in order of first use.  Each part has all faults."""
         if not isinstance(self.ops, tuple):
             return {key: replace(self, ops=ops) for key, ops in self.ops.by_key().items()}
         parts: dict[str, list[Op]] = {}
@@ -115,9 +115,9 @@ class History:
         return {key: replace(self, ops=tuple(ops)) for key, ops in parts.items()}
 
     def first_of_each_function(self) -> tuple[Op, ...]:
-        """Return the first operation for each distinct result of ``functions_of``.
+        """Return the first operation of each kind: the first read, the first write, and so on.
 
-        Cost: O(n).
+        Transactions are of the same kind if they have the same kinds of steps.  Cost: O(n).
         """
         if not isinstance(self.ops, tuple):
             return self.ops.first_of_each_function()

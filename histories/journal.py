@@ -1,7 +1,7 @@
 """The journal, which a run writes while it happens, and the functions that read it back.
 
 Each event is one line of JSON and is handed to the operating system whole.  If the process is
-killed, at most the line being written is torn, and it is the last one.
+killed, only the last line can be *torn*, that is, partly written.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _ENCODER: Final = msgspec.json.Encoder()
 
 
 class JournalWriter:
-    """A new file that events are appended to, beginning with ``opened``.
+    """A writer that creates a journal file and appends events to it, beginning with ``opened``.
 
     When ``write`` returns, the operating system has the line: it survives a SIGKILL of this
     process, but not a power loss.  After a write has failed all later ones fail too, so only the

@@ -50,7 +50,7 @@ _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
 _SOME_TXN: Final = SAMPLES[_TXN]
 _AT_ONCE: Final = 256
-"""How many operations an iteration makes at a time, which is faster than one after the other."""
+"""How many ``Op`` objects ``__iter__`` builds at a time; batches are faster than single ones."""
 
 _MAKERS: Final[Mapping[str, Callable[[str, Any, Any], Call]]] = MappingProxyType(
     {
@@ -130,14 +130,14 @@ class LazyOps(Sequence[Op]):
             one == another for one, another in zip(self, other, strict=True)
         )
 
-    __hash__ = None  # type: ignore[assignment]  # it is as long as a run, too long for a set
+    __hash__ = None  # type: ignore[assignment]  # hashing a whole run would be too slow
 
     def own_columns(self) -> Columns:
-        """Return the columns of these operations alone."""
+        """Return ``columns``, reduced to the rows that belong to this sequence."""
         return self.columns if self.rows is None else self.columns.only(self.rows)
 
     def by_key(self) -> Mapping[str, LazyOps]:
-        """Return one part per key, in the order of the keys' first calls."""
+        """Split the operations by key, with keys in order of first use."""
         rows = np.arange(len(self)) if self.rows is None else self.rows
         keys = self.columns.key[rows]
         if rows.size and (keys == keys[0]).all():
@@ -159,7 +159,7 @@ class LazyOps(Sequence[Op]):
         }
 
     def first_of_each_function(self) -> tuple[Op, ...]:
-        """Compute ``History.first_of_each_function`` from the columns."""
+        """Return the first operation of each kind: the first read, the first write, and so on."""
         f = self.columns.f if self.rows is None else self.columns.f[self.rows]
         # Bytes are searched much faster than arrays.
         written = f.tobytes()
@@ -168,19 +168,19 @@ class LazyOps(Sequence[Op]):
         return first_of_each_function(self[at] for at in sorted(firsts))
 
     def counts(self) -> tuple[int, int, int]:
-        """Compute ``History.counts`` from the columns."""
+        """Return how many operations are answered, failed and indeterminate."""
         outcome = self.columns.outcome if self.rows is None else self.columns.outcome[self.rows]
         ok, failed, unknown = np.bincount(outcome, minlength=len(OUTCOMES)).tolist()
         return ok, failed, unknown
 
     def answered(self) -> tuple[Int64s, Int64s]:
-        """Compute ``History.answered`` from the columns."""
+        """Return the invocation times and the completion times of the answered operations."""
         rows = np.arange(len(self)) if self.rows is None else self.rows
         rows = rows[self.columns.outcome[rows] == _OK]
         return self.columns.invoked[rows], self.columns.completed[rows]
 
     def observations(self) -> int:
-        """Compute ``History.observations`` from the columns."""
+        """Return how many operations are observations (see ``call.observes``)."""
         told = observing(self.columns)
         txns = (self.columns.f == _TXN) & (self.columns.outcome == _OK)
         if self.rows is not None:
@@ -190,7 +190,7 @@ class LazyOps(Sequence[Op]):
         return int(np.count_nonzero(told)) + sum(seen)
 
     def _numbers(self) -> tuple[NDArray[Any], ...]:
-        """Return the columns that ``_op`` takes."""
+        """Return the arrays that an ``Op`` is built from, in the order of ``_op``'s parameters."""
         columns = self.columns
         return (
             *(columns.index, columns.process, columns.invoked, columns.completed),

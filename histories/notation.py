@@ -150,7 +150,7 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
 
     Args:
         op: The operation to print.
-        clock: Prints its times; by default the clock that suits this operation alone.
+        clock: Formats the times; by default ``clock_for([op])``.
     """
     clock = clock or clock_for([op])
     outcome = describe_outcome(op.call, op.outcome)
@@ -167,8 +167,8 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
 def clock_for(ops: Iterable[Op]) -> Clock:
     """Return the shortest time format that keeps the times of these operations distinct.
 
-    It prints seconds with 3, 6 or 9 decimals.  If all times are too small to be real, it
-    prints them as numbers of events, because then they only give an order.
+    The result prints seconds with 3, 6 or 9 decimals.  If all times are too small to be measured
+    nanoseconds, they are taken for event numbers and printed as ``event 17``.
     """
     known = tuple(ops)
     last = max((op.index for op in known), default=0)
@@ -176,9 +176,10 @@ def clock_for(ops: Iterable[Op]) -> Clock:
 
 
 def clock_for_times(moments: Iterable[Nanos], last: int) -> Clock:
-    """Return the clock that ``clock_for`` would choose for these moments; ignore ``FOREVER``.
+    """Return the shortest time format that keeps ``moments`` distinct, ignoring ``FOREVER``.
 
-    ``last`` is the largest index of the operations that began or ended then.
+    ``last`` is the largest index of the operations that the moments belong to.  It helps to tell
+    event numbers from measured times (see ``clock_for``).
     """
     times = {time for time in moments if time != FOREVER}
     if max(times, default=0) < _COUNTED_MAX + _COUNTED_MAX_PER_OP * last:
@@ -190,7 +191,7 @@ def clock_for_times(moments: Iterable[Nanos], last: int) -> Clock:
 
 
 def event_number(time: Nanos) -> str:
-    """Return a time that only gives an order as ``event 17``."""
+    """Return ``time`` as ``event 17``, for histories whose times are only sequence numbers."""
     return f"event {time}"
 
 

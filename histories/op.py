@@ -58,12 +58,15 @@ def precedes(earlier: Op, later: Op) -> bool:
 
 
 def changed(op: Op, **fields: Any) -> Op:
-    """Return a copy of ``op`` with these fields replaced.  The caller keeps the laws of ``Op``."""
+    """Return a copy of ``op`` with these fields replaced.  The laws of ``Op`` are not checked."""
     return replace(op, **fields)
 
 
 def first_of_each_function(ops: Iterable[Op]) -> tuple[Op, ...]:
-    """Return the first operation for each distinct result of ``functions_of``."""
+    """Return the first operation of each kind: the first read, the first write, and so on.
+
+    Transactions are of the same kind if they have the same kinds of steps.
+    """
     firsts: dict[tuple[str, ...], Op] = {}
     shapes: set[Hashable] = set()
     for op in ops:

@@ -36,8 +36,8 @@ def history_of(journal: Journal) -> History:
     """Return the history that a journal records.
 
     Raises:
-        MalformedHistory: Its events break a law of ``pair``, or their times go backwards, which no
-            run writes.  The error has the file and the line.
+        MalformedHistory: The events break a law of ``Op`` (see ``pair``), or their times go
+            backwards.  The error has the file and the line.
     """
     return pair(_in_time(journal), file=journal.file)
 
@@ -72,8 +72,8 @@ def pair(
 
     Raises:
         MalformedHistory: The events break a law of ``Op``: a process calls while its last call is
-            open or after it was retired, a completion has no invocation, numbers have gaps, time
-            goes backwards, or the number of answers is wrong.  The error has the line.
+            open or indeterminate, a completion has no invocation, operation numbers have gaps, time
+            goes backwards, or an answer has the wrong number of values.  The error has the line.
     """
     pairing = _Pairing(file)
     for line, event in zip(count(1) if lines is None else lines, events, strict=False):

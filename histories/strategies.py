@@ -1,9 +1,9 @@
 """Hypothesis strategies for calls, outcomes and histories of every kind of object.
 
-There are two strategies for histories.  ``histories`` keeps the laws of ``Op`` and nothing else, so
-most of its histories are wrong.  ``linearizable_histories`` is right by construction, because every
-operation takes effect on a sequential object at one instant within its interval.  Needs Hypothesis,
-a development dependency.
+There are two strategies for histories.  ``histories`` obeys the laws of ``Op`` but draws random
+answers, so most of its histories are not linearizable.  In ``linearizable_histories`` every
+operation takes effect on a sequential object at one instant within its interval.  This module needs
+Hypothesis, a development dependency.
 """
 
 from __future__ import annotations
@@ -210,8 +210,8 @@ def linearizable_histories(
 ) -> History:
     """Draw a history of clients that use correct objects of one kind.  Each key is an object.
 
-    Refused operations never take effect.  Indeterminate ones took effect within their interval,
-    after it, or never.
+    Refused operations never take effect.  Indeterminate ones take effect at some time from their
+    invocation on, or never.
     """
     spans = draw(_spans(ops_max=ops_max, processes_max=processes_max))
     asked = [draw(calls(kind)) for _ in spans]

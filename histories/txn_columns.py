@@ -90,7 +90,7 @@ class TxnColumns:
 
 
 def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
-    """Return the columns of these operations; a single read, write or append is a transaction too.
+    """Convert transactions to arrays.  A single read, write or append counts as a transaction.
 
     Args:
         ops: Ascending by index.
@@ -125,7 +125,7 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
 
 
 class _Table:
-    """The columns while they are filled, and the answers to reads."""
+    """A builder of ``TxnColumns``: the growing arrays, and the answers to the reads so far."""
 
     def __init__(self, lists: bool) -> None:
         self._lists = lists
@@ -195,7 +195,7 @@ class _Table:
             key_column.append(key)
 
     def seen(self) -> tuple[Int64s, Int32s]:
-        """Return the columns ``seen_offset`` and ``seen``."""
+        """Return the versions each read saw, as ``seen_offset`` and ``seen`` of ``TxnColumns``."""
         return self._seen_lists() if self._lists else self._seen_values()
 
     def _seen_values(self) -> tuple[Int64s, Int32s]:
@@ -266,7 +266,7 @@ def _spelled(elements: tuple[Value, ...]) -> bytes:
 
 
 def _spans(begins: Int64s, counts: Int64s) -> Int32s:
-    """Return, one after another, the ``counts[i]`` numbers that begin with ``begins[i]``."""
+    """Return ``range(begins[i], begins[i] + counts[i])`` for all i, concatenated."""
     begins, counts = begins[counts > 0], counts[counts > 0]
     ends = begins + counts
     steps: Int32s = np.ones(int(counts.sum()), dtype=np.int32)

@@ -65,7 +65,7 @@ def anomaly(
 
 
 Seen: TypeAlias = tuple[tuple[str, Value], ...]
-"""The keys that a transaction read, each with the value that it saw, in its order."""
+"""The keys that a transaction read, in the order of its reads, each with the value seen."""
 
 
 def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
@@ -90,7 +90,7 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
 
 
 def by_key_of(seen: Seen, tally: Tally) -> dict[str, Value] | None:
-    """Return the answers by key, or ``None`` if a key has two answers.
+    """Return ``seen`` as a dictionary, or ``None`` if it has two different values for one key.
 
     Such a snapshot is counted as left out.
     """

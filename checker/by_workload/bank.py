@@ -119,7 +119,7 @@ def _number(amount: Fraction | int) -> str:
 
 
 def _lines(read: Mapping[str, Value], before: Mapping[str, Value] | None = None) -> Iterator[str]:
-    """Yield the snapshot and, if given, how it differs from the last correct one."""
+    """Yield lines that show the snapshot ``read`` and compare it with ``before``, if given."""
     yield "snapshot: " + _in_words(read)
     if before is not None:
         yield "last correct snapshot: " + _in_words(before)

@@ -31,7 +31,7 @@ _NOBODY = -1
 
 @dataclass(frozen=True, slots=True)
 class CausalChecker:
-    """Check the answered reads against the writes that may have been executed.
+    """Check that the answered reads, and the writes that did not fail, are causally consistent.
 
     Cost: O(ops * processes) time and memory.
     """
@@ -68,7 +68,7 @@ class _Order:
         process: For each operation, the number of its process.
         place: For each operation, its position among those of its process, from 0.
         before: For each operation, the previous one of its process, or ``_NOBODY``.
-        processes: The number of each process.
+        processes: For each process ID in the history, its number here, counted from 0.
         latest: The last operation of each process.
         writer: The write of each value to each key.
         places: For each key and process, the places of its writes to that key, ascending.
@@ -118,14 +118,14 @@ class _Order:
         return number
 
     def seen_by(self, number: int) -> int:
-        """Return the write whose value the read answered; ``_NOBODY`` if there is none."""
+        """Return the number of the write whose value operation ``number`` read, or ``_NOBODY``."""
         op = self.ops[number]
         if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
             return _NOBODY
         return self.writer.get((op.call.key, identity(op.outcome.values[0])), _NOBODY)
 
     def out_of_thin_air(self) -> Iterator[Anomaly]:
-        """Yield reads of values that nobody wrote."""
+        """Yield an anomaly for each read of a value that nobody wrote."""
         for number, op in enumerate(self.ops):
             if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
                 value = op.outcome.values[0]
@@ -136,8 +136,8 @@ class _Order:
     def pasts(self) -> tuple[Int64s, list[int]]:
         """Return the causal past of each operation, and the operations for which it is unknown.
 
-        The past has shape (operations, processes): how many operations of each process come before
-        this one, itself included.  It is unknown for operations on or after a cycle.
+        ``past[i, p]`` is how many operations of process ``p`` causally precede operation ``i``,
+        counting ``i`` itself.  The past is unknown for operations on or after a cycle.
         """
         count = len(self.ops)
         past = np.zeros((count, len(self.processes)), dtype=np.int64)
@@ -159,7 +159,7 @@ class _Order:
         return past, [number for number in range(count) if awaited[number]]
 
     def cycle(self, rest: list[int]) -> Anomaly:
-        """Return a causal cycle among ``rest``, found by walking back from cause to cause."""
+        """Return an anomaly for one causal cycle; ``rest`` has the operations on or after one."""
         left = frozenset(rest)
         walked = [rest[0]]
         while walked.count(walked[-1]) < 2:
@@ -176,7 +176,7 @@ class _Order:
         )
 
     def overwritten(self, past: Int64s) -> Iterator[Anomaly]:
-        """Yield reads of values that had been causally overwritten."""
+        """Yield an anomaly for each read of a value that was overwritten in its causal past."""
         for number, op in enumerate(self.ops):
             if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
                 continue

@@ -16,7 +16,7 @@ from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op
 
 _BITS_MAX: Final = 2**20
-"""Sums below this are looked up in one integer that has a bit for each of them."""
+"""For a target below this, ``_is_sum_of_some`` keeps the reachable sums in a bit mask."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,10 +24,10 @@ class CounterChecker:
     """Check that every answer is a possible sum.
 
     It must include all changes that ended before its call began.  It may include changes that were
-    concurrent with the call or have an unknown outcome.  In a Hearsay run, earlier reads may be
-    stale, so only the last read of each counter is looked at.
+    concurrent with the call or have an unknown outcome.  In a Hearsay run, only the last of each
+    counter's final reads is checked, because earlier reads may be stale.
 
-    That is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
+    Passing is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
     O(open changes * distinct sums).
     """
 
@@ -56,7 +56,7 @@ class CounterChecker:
 
 
 def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
-    """Return the answers that must be up to date."""
+    """Return the answers to check: the last final read in a Hearsay run, otherwise all of them."""
     answers = list(_answers(part))
     if not part.last_reads_from:
         return answers
@@ -90,7 +90,10 @@ class _Answer:
 
 
 def _is_sum_of_some(rest: int, sizes: list[int], sums_max: int) -> bool | None:
-    """Return whether some of ``sizes`` add up to ``rest``; ``None`` after ``sums_max`` sums."""
+    """Return whether some of ``sizes`` add up to ``rest``; ``None`` if the search gives up.
+
+    It gives up when its set of reachable sums grows beyond ``sums_max``.
+    """
     if not 0 <= rest <= sum(sizes):
         return False
     counts = Counter(sizes)
@@ -111,9 +114,10 @@ def _is_sum_of_some(rest: int, sizes: list[int], sums_max: int) -> bool | None:
 
 
 def _binary_parts(count: int) -> Iterator[int]:
-    """Yield 1, 2, 4 ... and a remainder: some of them add up to each number from 0 to ``count``.
+    """Split ``count`` into powers of two and a remainder: 10 yields 1, 2, 4, 3.
 
-    This way, ``count`` equal changes cost only O(log count) steps.
+    Every number up to ``count`` is the sum of some of these parts, so ``count`` equal changes cost
+    only O(log count) steps.
     """
     part = 1
     while count > 0:
@@ -123,9 +127,9 @@ def _binary_parts(count: int) -> Iterator[int]:
 
 
 def _answers(part: History) -> Iterator[_Answer]:
-    """Yield each sum that was answered, in one sweep over all invocations and completions.
+    """Yield each answered sum, with the changes that it must include and those that it may.
 
-    Intervals are closed: those that touch overlap.
+    An operation that ends exactly when another begins counts as concurrent with it.
     """
     moments: list[tuple[int, int, Op]] = []
     for op in part.ops:

@@ -15,7 +15,7 @@ from hearsay.histories.values import same
 
 @dataclass(frozen=True, slots=True)
 class EchoChecker:
-    """Check each transaction that writes a value and reads it back, by itself."""
+    """Check that each transaction of one write and one read gets back the value that it wrote."""
 
     name: str = "echo"
 

@@ -1,7 +1,8 @@
 """Check that of several inserts that require an empty key, only one succeeds (Adya's G2).
 
 Jepsen's test of this anomaly judges the inserts only.  This checker judges all transactions, as far
-as their reads show what was inserted.
+as their reads show what was inserted.  A key consists of *cells*: the lists that a transaction
+reads before it inserts into one of them.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ _SERIALIZABLE: Final = TransactionChecker("append", models=("serializable",))
 class _Key:
     """The results of the transactions that read the same cells.
 
-    ``winners`` found the cells empty and inserted.  ``losers`` counts those that found something,
-    and refused inserts.
+    ``winners`` found the cells empty and inserted.  ``losers`` counts the transactions that found
+    something, plus the inserts that failed.
     """
 
     winners: list[Op] = field(default_factory=list)

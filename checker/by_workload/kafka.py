@@ -55,7 +55,7 @@ class _Message:
 
 @dataclass(frozen=True, slots=True)
 class KafkaChecker:
-    """Check that messages are not lost, duplicated, moved, or polled out of order or too early.
+    """Check that no message is lost, duplicated, moved, reordered, or polled before it is sent.
 
     Attributes:
         atomic: Whether the sends of two transactions must appear in the same order in every log.
@@ -118,7 +118,7 @@ def _offset(told: object) -> int | None:
 class _Act:
     """The sends and polls of one transaction in one log.
 
-    ``start`` is the offset that its first poll named.
+    ``start`` is the offset requested by the first of its polls that returned messages.
     """
 
     op: Op
@@ -186,7 +186,7 @@ class _Log:
                 yield from self._flow("ww", self._sender(before), sender, what)
 
     def _sender(self, name: Hashable) -> Op | None:
-        """Return the transaction that sent the message, if only one can have."""
+        """Return the transaction that sent the message; ``None`` unless exactly one may have."""
         attempts = self.messages[name].attempts
         return attempts[0] if len(attempts) == 1 else None
 
@@ -198,7 +198,7 @@ class _Log:
             yield Flow(earlier, later, kind, self.key, why)
 
     def _conflicts(self) -> Iterator[Anomaly]:
-        """Yield offsets that hold several messages, and messages that appear at several offsets."""
+        """Report offsets that hold several messages, and messages with more offsets than sends."""
         for offset, names in sorted(self.at.items()):
             if len(names) > 1:
                 values = " and ".join(self._value(name) for name in names)
@@ -211,7 +211,7 @@ class _Log:
                 yield self._anomaly("duplicate", message.places.values(), text)
 
     def _origins(self) -> Iterator[Anomaly]:
-        """Yield polled messages that were refused, never sent, or sent only afterwards."""
+        """Report polled messages that were refused, never sent, or sent only after the poll."""
         for message in self.messages.values():
             if message.polled is None:
                 continue
@@ -229,7 +229,7 @@ class _Log:
                 yield self._anomaly("unexpected-message", (message.polled,), text)
 
     def _lost(self) -> Iterator[Anomaly]:
-        """Yield acknowledged messages that were never polled, although a later one was."""
+        """Report acknowledged messages that were never polled, although a later one was."""
         # A message may appear at several offsets. To avoid false alarms, take the first offset of a
         # polled message and the last one of a missing message.
         seen = [m for m in self.messages.values() if m.polled is not None and m.places]
@@ -251,7 +251,10 @@ class _Log:
                     yield self._anomaly("lost-write", ops, text)
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
-        """Yield messages placed before an earlier message of the same process."""
+        """Report sends of ``act`` whose offset is not above that of the process's previous send.
+
+        ``last`` has the offset and operation of each process's previous send, and is updated.
+        """
         process = act.op.process
         for told, name in act.sends:
             places = self.messages[name].places
@@ -269,7 +272,11 @@ class _Log:
             last[process] = offset, act.op
 
     def _polls(self, act: _Act, known: list[int], last: dict[ProcessId, Op]) -> Iterator[Anomaly]:
-        """Yield polls that go back, pass over messages, or see what their own transaction sends."""
+        """Report polls of ``act`` that go back, skip messages, or see what ``act`` itself sends.
+
+        ``known`` has all offsets known to hold a message, sorted.  ``last`` has the previous poll
+        of each process, and is updated.
+        """
         process = act.op.process
         # Anomalies within one transaction are named "int-...", for internal.
         expected, prefix, ops = act.start, "", (last.get(process, act.op), act.op)

@@ -31,10 +31,10 @@ EMPTY: Final = identity(None)
 class LogChecker:
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
-    Order: an entry that was acknowledged before another was sent comes before it.  Loss: an
-    acknowledged entry is missing although such a later one is there.  If acknowledged entries were
-    not seen, and nothing after them either, the verdict is inconclusive: the history does not read
-    its log to the end.
+    Order: an entry that was acknowledged before another was sent comes before it.  Loss: an entry
+    is missing, although one that was sent after its acknowledgement is there.  If acknowledged
+    entries were not seen, and nothing after them either, the verdict is inconclusive: the history
+    does not read its log to the end.
 
     Logs whose entries are sent and polled with offsets go to ``KafkaChecker``, which then also
     checks that every transaction is atomic.
@@ -105,7 +105,7 @@ class _Log:
                 tally.left_out["calls that do not belong to a log"] += 1
 
     def wrong_reads(self) -> Iterator[Anomaly]:
-        """Yield reads that contradict others or show entries that cannot be there.
+        """Report reads that contradict others, or show duplicated or never appended entries.
 
         This also fills ``at``, ``places`` and ``empty``.
         """
@@ -141,7 +141,7 @@ class _Log:
                     yield self._anomaly("unexpected-entry", (op,), f"{text} appended it")
 
     def wrong_batches(self) -> Iterator[Anomaly]:
-        """Yield batches that were seen, but not whole and in one piece."""
+        """Report batches whose entries were read only in part, or not at consecutive places."""
         for op, batch in self.appends:
             named = [(offset, name) for offset, name in enumerate(batch) if name != EMPTY]
             # Each entry implies where its batch begins, and all must agree.
@@ -160,7 +160,10 @@ class _Log:
         return end
 
     def lost_or_late(self) -> tuple[list[Anomaly], int]:
-        """Return the violations of real-time order, and the number of batches of unknown fate."""
+        """Return the anomalies of lost and reordered batches, and the number of undecided ones.
+
+        A batch is undecided if it was acknowledged and never read, but is not proven to be lost.
+        """
         end = self._end
         acknowledged = sorted(
             (

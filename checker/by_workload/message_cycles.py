@@ -1,6 +1,6 @@
-"""Find cycles among transactions on logs, each of which must come before the next.
+"""Find dependency cycles among transactions that send and poll messages.
 
-These are Adya's G0, if only the order of writes is involved, and G1c.
+A cycle of write-write dependencies alone is Adya's G0; any other is G1c.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Flow:
 def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
     """Yield one short cycle for each group of transactions that depend on each other.
 
-    A cycle of write-write dependencies alone is the graver anomaly and stands for its whole group.
+    If a group has cycles of write-write dependencies alone (G0), only these are reported.
     """
     edges = list(flows)
     writes = [_cycle(group) for group in _groups([flow for flow in edges if flow.kind == "ww"])]

@@ -1,4 +1,4 @@
-"""Check that values that only grow never shrink (Jepsen's monotonic, Elle's monotonic keys)."""
+"""Check that no client sees a growing value shrink (Jepsen's monotonic, Elle's monotonic keys)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _Number = int | float
 
 @dataclass(frozen=True, slots=True)
 class MonotonicChecker:
-    """Check each key by itself, and reads of several keys together.
+    """Check that the numbers that clients see never decrease.  Answers of nil are left out.
 
     1. No process sees a smaller value of a key, in a read or in the answer of an increment, than it
        had seen before.  With ``realtime``, it sees no less than any process had seen in a call that
@@ -113,7 +113,7 @@ def _cycle(together: Sequence[tuple[Op, dict[str, _Number]]]) -> list[Op]:
     """Return a cycle of reads, each with a smaller value of some key than the next; [] if none.
 
     The graph has an edge from a read to the reads that saw the next larger number of a key.  These
-    edges go through a node between the two groups, so there are no more edges than answers.
+    edges go through an auxiliary node for each number, which keeps the graph linear in size.
     """
     before: list[list[int]] = [[] for _ in together]
     after: list[list[int]] = [[] for _ in together]

@@ -21,8 +21,9 @@ from hearsay.histories.values import identity, same
 class LongForkChecker:
     """Check that of two snapshots of the same keys, one has everything that the other has.
 
-    Each key must be written only once.  Two snapshots that each miss a write of the other are a
-    long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid it.
+    Each key must be written only once.  Two snapshots that each show a write that the other lacks
+    are a long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid
+    it.
     """
 
     name: str = "long-fork"
@@ -119,7 +120,7 @@ class SequentialChecker:
 
 @dataclass(frozen=True, slots=True)
 class CausalReverseChecker:
-    """Check that a read that sees a write also sees all writes that had ended before it began.
+    """Check that a read that sees a write W also sees all writes that ended before W began.
 
     Violations are possible under serializability, but not under strict serializability
     (``jepsen.tests.causal-reverse``).  Histories come in two forms: transactions that read keys
@@ -164,10 +165,11 @@ class _Writes:
                 self._acknowledged.setdefault(name[0], []).append((name, op))
 
     def missed(self, latest: Op, seen: set[_Name], asked: KeysRead) -> Op | None:
-        """Return a write that ended before ``latest`` began, but that the read did not see.
+        """Return a write that ended before ``latest`` began, but that a read missed, if any.
 
-        ``seen`` and ``asked`` describe the read.  If keys hold a single value, a read that saw any
-        value of a key has missed none of its writes.
+        The read asked for the keys in ``asked`` and saw ``seen``; ``latest`` is the last invoked of
+        the writes that it saw.  If keys hold a single value, a read that saw any value of a key has
+        missed none of its writes.
         """
         keys_seen = {key for key, _ in seen}
         for key in asked.keys:

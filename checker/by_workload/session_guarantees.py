@@ -1,7 +1,7 @@
 """Check the four session guarantees (Terry et al. 1994) on lists; a session is a process.
 
 Elements are appended once, and a read answers the whole list.  So every read reveals the order of
-all appends before it, and each guarantee can be looked up, key by key.
+all appends before it, and each guarantee can be checked without a search, key by key.
 """
 
 from __future__ import annotations
@@ -59,9 +59,10 @@ class _Appended:
 
 @dataclass(frozen=True, slots=True)
 class SessionChecker:
-    """Check all four guarantees, and that reads show only appended elements, each only once.
+    """Check monotonic reads, monotonic writes, read-your-writes and writes-follow-reads.
 
-    For each process and key, the first violation of each kind is reported.
+    Reads must also show only appended elements, each only once.  For each process and key, the
+    first violation of each kind is reported.
 
     Cost: O(reads * their length + appends * appends of a key).
     """
@@ -116,9 +117,10 @@ def _broken_by_reads(
     reads: list[tuple[Op, tuple[Hashable, ...]]],
     appends: list[_Appended],
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
-    """Yield the violations that a process sees in its own reads, with their evidence.
+    """Yield (kind, evidence) for each violation of monotonic reads or read-your-writes.
 
-    This also fills ``sessions``, ``reads`` and ``appends``.
+    This also collects the session of each process, the answered reads and all appends of ``part``
+    in the other three arguments, which start empty.
     """
     for op in part.ops:
         session = sessions.setdefault(op.process, _Session())
@@ -170,7 +172,7 @@ def _broken_by_writes(
 def _not_appended_once(
     reads: Iterable[tuple[Op, tuple[Hashable, ...]]], appends: Sequence[_Appended]
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
-    """Yield the reads of elements that nobody had appended yet, or that are there twice."""
+    """Yield (kind, evidence) for each read that shows an element twice, or one not yet appended."""
     begun: dict[Hashable, Nanos] = {}
     for append in appends:
         if not isinstance(append.op.outcome, Failed):

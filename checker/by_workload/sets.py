@@ -93,7 +93,7 @@ class SetFullChecker:
     """Check that every read has the elements that were known to be in the set when it began.
 
     An element that is missing from such a read is lost if the last reads lack it, too.  It is stale
-    if a later read has it again, or if nobody looked for it at the end of a Hearsay run.  If such a
+    if a later read has it again, or if a Hearsay run has no final read of its set.  If such a
     run ends while some nodes show the element and others do not, the verdict is inconclusive.
 
     Attributes:
@@ -182,7 +182,10 @@ def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:
 
 
 def _look(key: str, reads: list[Op], elements: dict[Hashable, _Element]) -> Iterator[Anomaly]:
-    """Record who saw and who missed each element; yield those that are doubled or never added."""
+    """Record in ``elements`` which reads saw and which missed each element.
+
+    Yield an anomaly whenever a read shows an element twice, or one that was never added.
+    """
     for op in reads:
         members = _members(op) or ()
         names = [identity(value) for value in members]

@@ -1,7 +1,7 @@
 """Check that what goes into a queue comes out once, in any order (Jepsen's total-queue).
 
 The history must drain the queue at its end, or elements still in it count as lost.  Nothing counts
-as lost in a Hearsay run that ended before that.
+as lost in a Hearsay run that ended before its queues were drained.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class _Element:
 class TotalQueueChecker:
     """Check that no element is lost, and that none comes out that was never put in.
 
-    The note counts elements that came out of enqueues of unknown outcome, and duplicated ones.  A
+    The verdict's note counts duplicates, and dequeued elements whose enqueue was indeterminate.  A
     dequeue of unknown outcome may have taken one element of its queue, so it excuses one lost
     element.
 
@@ -88,7 +88,7 @@ class TotalQueueChecker:
 
 
 def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], int, bool]:
-    """Return the elements, the number of unanswered dequeues, and whether any was answered."""
+    """Return (elements, number of indeterminate dequeues, whether any dequeue was answered)."""
     elements: dict[Hashable, _Element] = {}
     open_takes, was_asked = 0, False
     for op in part.ops:

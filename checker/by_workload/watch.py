@@ -44,8 +44,8 @@ class _Event:
         value: The value that was written.
         writes: The transactions that wrote it and were not refused.
         refused: The first transaction that wrote it and was refused.
-        revisions: Its revisions, each with the first transaction that received it.
-        seen: The watch that saw it and ended first.
+        revisions: Its revisions, each with the first write or watch that returned that revision.
+        seen: The earliest to complete among the watches that saw it.
     """
 
     value: Scalar
@@ -60,7 +60,7 @@ class _Event:
 
 @dataclass(frozen=True, slots=True)
 class _Watch:
-    """What one watch saw, from the revision ``start`` on, in its order."""
+    """One watch, begun at revision ``start``, and the events that it showed, in that order."""
 
     op: Op
     start: int | None
@@ -69,7 +69,11 @@ class _Watch:
 
 @dataclass(frozen=True, slots=True)
 class WatchChecker:
-    """Check that watches are ordered, unique, complete, resumable, atomic and never early.
+    """Check that each watch shows events in revision order, once each, and without gaps.
+
+    A watch must begin at the revision that it asked for, and show whole transactions.  It must not
+    show an event that nobody wrote, or whose write failed or began only after the watch ended.
+    Revisions must not contradict the real-time order of the writes.
 
     Cost: O(n log n) in events written and seen.
     """
@@ -102,7 +106,7 @@ class _Log:
     watches: list[_Watch] = field(default_factory=list)
 
     def take(self, op: Op, step: Send | Poll, answer: object) -> None:
-        """Record a step of the transaction ``op``; ``answer`` is ``None`` if nobody knows it."""
+        """Record a step of the transaction ``op``; ``answer`` is its result, if known."""
         match step, answer:
             case Send(element=value), _:
                 event = self._event(value)
@@ -147,7 +151,7 @@ class _Log:
                 yield from self._gap(watch, known, ends)
 
     def _origins(self) -> Iterator[Anomaly]:
-        """Yield events that were seen, but were refused, never written, or written afterwards."""
+        """Report events that a watch saw, but that were refused, never written or written later."""
         for event in self.events.values():
             if event.seen is None:
                 continue
@@ -166,7 +170,7 @@ class _Log:
                 )
 
     def _duplicates(self) -> Iterator[Anomaly]:
-        """Yield events that have more revisions than writes."""
+        """Report events that have more revisions than writes."""
         for event in self.events.values():
             if len(event.revisions) > max(len(event.writes), 1):
                 revisions = " and ".join(map(str, sorted(event.revisions)))
@@ -174,7 +178,7 @@ class _Log:
                 yield self._anomaly("duplicate-event", event.revisions.values(), text)
 
     def _writes(self, known: list[_Place]) -> Iterator[Anomaly]:
-        """Yield events with a smaller revision than a write that ended before theirs began."""
+        """Report writes that began after another write had ended, yet got a smaller revision."""
         first: tuple[Op, str] | None = None  # The earliest-ending write of a later revision.
         for revision, name in reversed(known):
             write = self._writer(name)
@@ -188,7 +192,7 @@ class _Log:
                 first = write, told
 
     def _writer(self, name: Hashable) -> Op | None:
-        """Return the transaction that wrote the event, if only one can have."""
+        """Return the transaction that wrote the event; ``None`` unless exactly one may have."""
         writes = self.events[name].writes
         return writes[0] if len(writes) == 1 else None
 
@@ -198,7 +202,7 @@ class _Log:
         return {write.index: revision for write, revision in writers if write is not None}
 
     def _order(self, watch: _Watch) -> Iterator[Anomaly]:
-        """Yield the first event at which a watch went back, or which it showed twice."""
+        """Report the first event that ``watch`` showed twice or out of revision order."""
         at, shown = watch.start, set[_Place]()
         for place in watch.seen:
             revision, name = place
@@ -217,7 +221,10 @@ class _Log:
     def _gap(
         self, watch: _Watch, known: list[_Place], ends: Mapping[int, int]
     ) -> Iterator[Anomaly]:
-        """Yield the first event that a watch passed over."""
+        """Report the first event that ``watch`` skipped, if any.
+
+        ``known`` has all events, sorted by revision; ``ends`` the last revision of each writer.
+        """
         seen = set(watch.seen)
         last, name = max(watch.seen, key=_REVISION)
         start = min(watch.seen, key=_REVISION)[0] if watch.start is None else watch.start

@@ -18,9 +18,9 @@ class Linearizable:
 
     Attributes:
         order: Computes one linearization when it is called: every answered operation, and the
-            indeterminate ones that it assumes to have happened. Searches name operations by
-            ``Op.index``, and return an empty order unless they were traced; near-linear algorithms
-            name rows of their columns.
+            indeterminate ones that it assumes to have happened. Searches identify operations by
+            ``Op.index``, and return an empty order unless called with ``traced=True``; near-linear
+            algorithms identify them by their row in ``Columns``.
         configurations: Number of configurations that a search explored.
     """
 

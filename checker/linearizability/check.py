@@ -54,7 +54,7 @@ class _Part:
 
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
-    """The result for one key: its problem, or None, and the engine that decided."""
+    """The result for one key: its problem (None if it is linearizable), and the engine's name."""
 
     problem: Anomaly | Inconclusive | None
     engine: str
@@ -91,8 +91,8 @@ def check(
         history: Operations on any number of keys.
         model: The specification that each key must meet.
         budget: ``states_max`` and ``bytes_max`` apply to each key, the deadline to all together.
-        each: The ``map`` function to use for the hard keys.  Threads help: the compiled search runs
-            without the interpreter's lock.
+        each: The ``map`` function to use for the keys that need a long search.  Threads help, as
+            the compiled search releases the GIL.
 
     Returns:
         ``Invalid`` with one anomaly for each key that is not linearizable; its evidence is a

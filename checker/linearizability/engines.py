@@ -32,8 +32,8 @@ SMALL_STATES_MAX: Final = 20_000
 """The budget of configurations for each hard key in the first of two rounds of searching."""
 
 EASY_STATES_MAX: Final = 2_000
-"""The search in Python gives up after this many configurations.  Then the key is hard, and
-compiled algorithms decide."""
+"""The search in Python gives up after this many configurations.  The key then counts as *hard*,
+and is left to the compiled algorithms."""
 
 
 def find(

@@ -35,9 +35,9 @@ class _Key(Generic[State]):
 class LinearizabilityMonitor(Generic[State]):
     """A checker that is fed with calls and their outcomes, in time order, as they happen.
 
-    An answer is judged once every call that began before it ended has its outcome: until then,
-    one of those calls may still explain it.  Memory is bounded by the operations in flight, and
-    by the kinds of calls whose outcome was never known.
+    An answer is judged once all calls that were invoked before the answer arrived have their
+    outcomes: until then, one of those calls may still explain it.  The monitor keeps only the
+    operations that are not judged yet, and the indeterminate ones that may change the state.
     """
 
     def __init__(self, model: Model[State] | Specification[State], budget: Budget) -> None:
@@ -114,7 +114,7 @@ class LinearizabilityMonitor(Generic[State]):
         return concluded(found, observed, "checked during the run")
 
     def kept(self) -> int:
-        """Return the number of operations in memory."""
+        """Return the number of operations that are in flight or wait to be judged."""
         return len(self._in_flight) + sum(len(key.ops) for key in self._keys.values())
 
     def _keep(self, op: Op) -> None:
@@ -129,7 +129,7 @@ class LinearizabilityMonitor(Generic[State]):
             heapq.heappush(key.events, (op.completed, True, op.index))
 
     def _horizon(self, now: Nanos) -> Nanos:
-        """Return the moment before which every call has its outcome and no new call can begin."""
+        """Return when the oldest call in flight began, or ``now``; earlier events can be judged."""
         return min((began for _, _, began in self._in_flight.values()), default=now)
 
     def _judge(self, horizon: Nanos) -> Anomaly | None:
@@ -154,7 +154,7 @@ class LinearizabilityMonitor(Generic[State]):
 
     @staticmethod
     def _due(key: _Key[State], horizon: Nanos) -> Iterator[tuple[Op, bool]]:
-        """Yield the events before the horizon, and forget each op after its last event."""
+        """Remove and yield the key's events before ``horizon``, as (op, whether it completes)."""
         while key.events and key.events[0][0] < horizon:
             _, is_completion, index = heapq.heappop(key.events)
             op = key.ops[index]
@@ -164,7 +164,10 @@ class LinearizabilityMonitor(Generic[State]):
 
     @staticmethod
     def _predecessor(key: _Key[State], op: Op) -> int | None:
-        """Return the process's previous op if it ended at the very instant ``op`` began."""
+        """Return the index of the process's previous op if it ended just as ``op`` began, or None.
+
+        Also record ``op`` as the latest op of its process.
+        """
         before = key.latest.get(op.process)
         if op.completed == FOREVER:
             key.latest.pop(op.process, None)

@@ -1,4 +1,4 @@
-"""Check the terms and votes of one node, from decision to recovery."""
+"""Check how one node chooses, persists, announces and recovers its terms and votes."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ class Ballot:
     def booted(self, event: Booted, here: Sighting, *, first: bool) -> None:
         """Check what the node recovered, unless this is the ``first`` start in its trace.
 
-        After the known loss of its disk it need not recover anything, but votes once given still
-        count.
+        A node that knows that it lost its disk need not recover anything, but it must still not
+        vote for a second candidate in any term.
         """
         if is_wiped(event):
             self._told_term = 0
@@ -201,7 +201,7 @@ class Ballot:
             self._told_term, self._told_seen = term, here
 
     def _settle(self, term: int, candidate: str, here: Sighting) -> None:
-        """Record a vote that from here on counts even if the node dies."""
+        """Record a vote that was persisted or sent, and so binds the node even after a restart."""
         self._vote(term, candidate, here)
         self._in_memory.discard(term)
 

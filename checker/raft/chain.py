@@ -1,4 +1,4 @@
-"""Compute the chained digest of a log: one number for all its entries, in traces and checkers."""
+"""Compute the chained digest of a log: the hash of all its entries, by which traces identify it."""
 
 from __future__ import annotations
 

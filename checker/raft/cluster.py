@@ -23,7 +23,7 @@ BEFORE_ALL_TERMS: Final = -1
 
 @dataclass(frozen=True, slots=True)
 class TraceEvidence:
-    """How much the traces reveal at the end.
+    """Which traces are incomplete when the check finishes.
 
     ``silent`` holds the members whose trace is missing or incomplete.
     """
@@ -165,7 +165,10 @@ class Cluster:
         add_longest(by_node.setdefault(node, []), TermPrefix(term, log, here))
 
     def was_durable(self, node: str, term: int, last_index: int, last_term: int) -> bool:
-        """Return whether ``node``'s disk ever held that position in ``term`` or later."""
+        """Return whether ``node``'s disk ever held entry ``last_index`` of ``last_term``.
+
+        Only times at which the current term on that disk was ``term`` or later count.
+        """
         first = bisect_left(self._durable_terms, term)
         return any(
             0 <= last_index <= record.prefix.index
@@ -177,7 +180,11 @@ class Cluster:
     def decided(
         self, term: int, log: Prefix, here: Sighting, *, voters: tuple[str, ...], own_disk: bool
     ) -> None:
-        """Record that the leader of ``term`` committed all of ``log`` by counting ``voters``."""
+        """Record that the leader of ``term`` committed all of ``log``.
+
+        ``voters`` are the nodes of which it needed a majority.  ``own_disk`` tells whether its own
+        disk held ``log`` at that time.
+        """
         self._agree(log, here)
         prefix = log
         while prefix.commit_term is None or prefix.commit_term > term:
@@ -240,7 +247,7 @@ class Cluster:
             )
 
     def acknowledged(self, term: int, log: Prefix, event: Answered, here: Sighting) -> None:
-        """Record that a client was told in ``term`` that the last entry of ``log`` is safe."""
+        """Record that a client was told in ``term`` that the last entry of ``log`` committed."""
         first, seen = self._requests.setdefault((event.client, event.sequence), (log, here))
         if first is not log:
             self._findings.report(
@@ -255,7 +262,7 @@ class Cluster:
         self._report_lost_answer(self._acknowledged.promised(term, log, here))
 
     def finish(self, evidence: TraceEvidence, findings: Violations) -> None:
-        """Report to ``findings`` what only the whole traces can show."""
+        """Run the checks that need all events, such as vote counts, and report to ``findings``."""
         for own_disk, by_term in enumerate(self._decided):
             for (_, voters), records in by_term.items():
                 for record in records:
@@ -335,7 +342,7 @@ class Cluster:
     def _check_election(
         self, term: int, election: Election, evidence: TraceEvidence, findings: Violations
     ) -> None:
-        """Check that a majority of the voters in force at the leader voted for it.
+        """Check that the leader had votes from a majority of the voters that its log named.
 
         A vote counts once it was sent.  Voters without a complete trace may have voted, too.
         """
@@ -404,7 +411,7 @@ class Cluster:
         findings.blame_commit(decision.sighting)
 
     def _before(self, decision: TermPrefix) -> TermPrefix | None:
-        """Return the commit of the entry before, if the same leader committed it in that term."""
+        """Return the previous entry's commit if it has the same leader and term, else ``None``."""
         prefix = decision.prefix.parent
         seen = prefix.commit_seen
         if seen is None or (prefix.commit_term, seen.node) != (

@@ -23,7 +23,7 @@ class TermPrefix:
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """The leader of ``election`` lacks what ``promise`` promised in an earlier term."""
+    """A violation: the log of a new leader (``election``) lacks an earlier term's ``promise``."""
 
     promise: TermPrefix
     election: TermPrefix
@@ -72,7 +72,7 @@ class Completeness:
         raise AssertionError("every leader's log holds the prefix, but their common part does not")
 
     def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
-        """Record that a leader of ``term`` began with the log ``prefix``; return what it lacks."""
+        """Record that a leader of ``term`` began with ``prefix``; return a violation, if any."""
         election = TermPrefix(term, prefix, sighting)
         self._elections.setdefault(term, []).append(election)
         self._meet(term, prefix)

@@ -82,7 +82,7 @@ def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) 
 def states_over_time(
     traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
 ) -> Iterator[tuple[int, int]]:
-    """Yield the states of ``visited`` in order, each as (its start in nanoseconds, the state)."""
+    """Yield (time in nanoseconds, abstract state) over the run; ``visited`` defines the states."""
     cluster = _Cluster(sorted(traces))
     now = -1
     for time, node, event in _merged(traces, events):

@@ -16,8 +16,9 @@ _PAPER = "Ongaro & Ousterhout 2014"
 class Invariant(Enum):
     """A rule that every run must obey; the value is (name, where it is defined).
 
-    If one event breaks several rules, the first of them is reported first.  So the rules that say
-    who may lead, and when a leader may commit, come before what goes wrong when they are broken.
+    If one event breaks several rules, they are reported in the order of this list.  So the rules
+    that say who may lead, and when a leader may commit, come before what goes wrong when they are
+    broken.
     """
 
     ELECTED = ("elected by a majority", f"{_PAPER}, section 5.2")
@@ -118,9 +119,9 @@ class Violations:
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
-        """Mark the commit ``wrong`` as the culprit of each finding that cites it.
+        """Mark the unjustified commit ``wrong`` as the culprit of each violation that cites it.
 
-        What the same node applied and acknowledged because of that commit is wrong as well.
+        Events in which the same node applied or acknowledged those entries are blamed likewise.
         """
         assert isinstance(wrong.event, Committed), "only leaders that commit are blamed for it"
         for found in self._found.values():

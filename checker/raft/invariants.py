@@ -41,7 +41,7 @@ def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -
 
 
 def _cut_short(monitor: RaftMonitor, cause: Cause, detail: str) -> Verdict:
-    """Return what was found before the check had to stop; if nothing was, it is inconclusive."""
+    """Return the verdict of an aborted check: invalid if it found anomalies, else inconclusive."""
     found = monitor.anomalies()
     return Invalid(found) if found else Inconclusive(cause, detail)
 
@@ -49,13 +49,13 @@ def _cut_short(monitor: RaftMonitor, cause: Cause, detail: str) -> Verdict:
 def _streams(
     traces: Mapping[str, Sequence[NodeEvent]],
 ) -> Iterator[Iterable[tuple[int, str, NodeEvent]]]:
-    """Yield each node's events, each with the latest time that the node has shown so far."""
+    """Yield one stream of (time, node, event) for each node; its times never decrease."""
     for node in sorted(traces):
         yield zip(_times(traces[node]), repeat(node), traces[node], strict=False)
 
 
 def _times(events: Sequence[NodeEvent]) -> Iterator[int]:
-    """Yield times that never go back, so that merging by them keeps the node's own order."""
+    """Yield the running maximum of the events' times, so that merging by time keeps their order."""
     latest = None
     for event in events:
         latest = event.at if latest is None or event.at > latest else latest

@@ -48,7 +48,7 @@ class Boot:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class End:
-    """The last event of one life of ``node``; ``reason`` is "" if the node did not give one."""
+    """The last event before ``node`` stopped or died; ``reason`` is "" if it did not give one."""
 
     node: str
     at: int
@@ -64,7 +64,7 @@ class Point(Generic[T]):
 
 
 Steps: TypeAlias = Mapping[str, tuple[Point[T], ...]]
-"""The points of each node, ascending by its own time."""
+"""For each node, the changes of one value (such as its term), ascending by the node's clock."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -42,7 +42,7 @@ class ReportedMemberships:
         self._counted[here.node, line] = (log, voters, here)
 
     def finish(self, findings: Violations) -> None:
-        """Report nodes that counted different voters from those that their logs name."""
+        """Report nodes that used a different membership from the one that their log names."""
         for log, voters, here in self._counted.values():
             expected, seen = self._in_force(log, here.node)
             if voters != expected:
@@ -61,14 +61,14 @@ class ReportedMemberships:
         return self._named[max(naming, key=lambda entry: entry.index)]
 
     def since(self, log: list[Prefix]) -> int:
-        """Return the index of the last entry of ``log`` that names voters, 0 if none does."""
+        """Return the index of the last membership change in ``log``, or 0 if it has none."""
         return next((entry.index for entry in reversed(log) if entry in self._named), 0)
 
 
 class Electorate:
     """The voters in force at one node: the latest that its log names (Ongaro 2014, section 4.1).
 
-    They are in force even before that entry is committed.
+    A membership change takes effect as soon as it is in the log, even before it is committed.
     """
 
     def __init__(self, node: str, memberships: ReportedMemberships, findings: Violations) -> None:
@@ -91,7 +91,7 @@ class Electorate:
             self._memberships.counted(log, self.voters, self._seen.line, here)
 
     def changed(self, event: MembershipChanged, log: list[Prefix], here: Sighting) -> None:
-        """Check and record new voters.  ``log`` is the node's log, from the empty prefix on."""
+        """Check and record new voters.  ``log[i]`` is the node's log up to index i."""
         if 0 < event.index < len(log):
             self._memberships.name(log[event.index], event.voters, here)
         elif event.index and log:

@@ -89,7 +89,7 @@ class RaftMonitor:
         return bool(self._findings)
 
     def anomalies(self) -> tuple[Anomaly, ...]:
-        """Return what is certain already: one anomaly for each invariant violated."""
+        """Return one anomaly for each invariant that was found violated so far."""
         return self._findings.anomalies()
 
     def finish(self) -> Verdict:
@@ -152,7 +152,10 @@ class _Node:
 
     @property
     def awaited(self) -> NodeEvent | None:
-        """Return the event that waits for events of other nodes; all later ones wait behind it."""
+        """Return the snapshot installation that blocks this node's later events, if any.
+
+        It cannot be judged until another node's events show which log the snapshot covers.
+        """
         return self._queue[0] if self._queue else None
 
     @property
@@ -202,7 +205,8 @@ class _Node:
     def _goes_on(self, here: Sighting) -> bool:
         """Handle an event of a node that is not running; return whether it can be judged.
 
-        Before the first boot it cannot, as the trace began late.  After a stop it is a violation.
+        An event before the first boot cannot be judged: the start of the trace is missing.  An
+        event after a stop is reported as a violation, and can be judged.
         """
         if not self._boots:
             self._from_the_start = False
@@ -214,7 +218,7 @@ class _Node:
         return True
 
     def _judge(self, event: NodeEvent, log: Prefix | None, here: Sighting) -> None:
-        """Pass ``event`` to the checks; ``log`` is what an installed snapshot stands for."""
+        """Pass ``event`` to the checks; ``log`` is the prefix that an installed snapshot covers."""
         ballot, replica = self._ballot, self._replica
         match event:
             case Appended():

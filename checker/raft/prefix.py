@@ -13,9 +13,10 @@ from hearsay.checker.raft.findings import Sighting
 class Prefix:
     """A log up to and including one entry.  Compared by identity.
 
-    ``seen`` is the first event that appended it.  The checks between nodes leave marks:
+    ``seen`` is the first event that appended it.  ``Cluster`` sets the following:
     ``commit_term`` is the lowest term whose leader committed it, ``truncated_term`` the highest
-    last term of a log that dropped it; each comes with the event that set it.
+    term in any log from which it was truncated; ``commit_seen`` and ``truncated_seen`` are those
+    events.
     """
 
     __slots__ = (

@@ -29,9 +29,9 @@ class Replica:
     Only the order of the node's own events is used; ``Cluster`` does the checks between nodes.
     ``tracked`` tells whether the log is known; some violations make it unknown.
 
-    ``_written`` holds every log that the node had in memory since its disk was last known, the
-    durable one first.  A node that dies may restart with any of them: a write may have completed
-    although the node did not live to say so.
+    ``_written`` holds every log that the node had in memory since it last reported what is on its
+    disk, the durable one first.  A node that dies may restart with any of them: a write may have
+    completed although the node did not live to say so.
     """
 
     def __init__(self, node: str, cluster: Cluster, findings: Violations) -> None:
@@ -208,7 +208,7 @@ class Replica:
             self._cluster.snapshot(prefix, event.image_digest, here)
 
     def snapshot_installed(self, event: SnapshotInstalled, log: Prefix, here: Sighting) -> None:
-        """Check a snapshot from another node; ``log`` is what it stands for."""
+        """Check a snapshot from another node; ``log`` is the log prefix that it covers."""
         self._applied = event.index
         self._snapshots.add(event.index)
         if not self.tracked:
@@ -306,14 +306,14 @@ class Replica:
     # --- recovery ------------------------------------------------------------------
 
     def _find_written(self, event: Booted) -> Prefix | None:
-        """Return the written log that the node recovered, if it recovered one as a whole."""
+        """Return the log that the node restarted with, if it is one of those in ``_written``."""
         for prefix in self._written:
             if _is_log_of(prefix, event):
                 return prefix
         return None
 
     def _find_part(self, event: Booted) -> Prefix | None:
-        """Return the log that the node recovered, if it is only the beginning of a written one."""
+        """Return the log that the node restarted with, if it is a prefix of one in ``_written``."""
         for prefix in self._written:
             if 0 <= event.last_index < prefix.index:
                 part = cut(prefix, event.last_index)
@@ -477,7 +477,7 @@ class Replica:
         return None
 
     def _report(self, invariant: Invariant, explanation: str, *seen: Sighting | None) -> None:
-        """Report a violation and blame the last sighting, as earlier ones may be other nodes'."""
+        """Report a violation and blame the last event in ``seen``; the others are only context."""
         self._findings.report(invariant, explanation, *seen, blamed=seen[-1])
 
 

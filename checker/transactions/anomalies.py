@@ -95,7 +95,7 @@ _TITLES: Final[Mapping[str, str]] = MappingProxyType(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """An anomaly whose transactions are still rows of the columns, not operations of the run.
+    """An anomaly whose transactions are given as rows of ``TxnColumns``, not as operations.
 
     Attributes:
         kind: A key of ``hearsay.checker.consistency_models.RULES_OUT``.
@@ -104,7 +104,7 @@ class Finding:
         headline: What happened, for readers who do not know yet which transaction is T1.
         details: Further lines.
         steps: The cycle, if it is one; the last details then say why each step holds.
-        alternatives: Instead of one cycle, two: either order of two writes closes one of them.
+        alternatives: If two writes fit in neither order, the cycle that each order would create.
     """
 
     kind: str
@@ -170,7 +170,7 @@ def _place(cycle: Cycle, row: int) -> int:
 
 
 def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
-    """Say what is wrong: which write was missed, if it is only one."""
+    """Describe a cycle in one sentence; if exactly one write was missed, say which."""
     first, *_, missed = cycle.steps
     if [step.kind for step in cycle.steps].count(RW) == 1 and missed.kind == RW:
         reader, writer = name(missed.src), name(missed.dst)
@@ -205,7 +205,10 @@ def _headline(cycle: Cycle, words: Words) -> str:
 
 
 def vanishing(findings: Iterable[Finding], words: Words) -> Iterator[Finding]:
-    """Yield the fractured reads that first saw a transaction and then missed it."""
+    """Yield an ``observed-transaction-vanishes`` finding for each fractured read that is one.
+
+    That is the case if the reader first saw a write of a transaction, and later missed another.
+    """
     for finding in findings:
         if finding.kind != "fractured-read":
             continue

@@ -55,13 +55,14 @@ from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
-"""Histories with more transactions than this are judged only for the requested models."""
+"""Above this many transactions, an order is searched only for the requested models."""
 
 _STEPS_MAX: Final = 200_000
 _TRIES_MIN: Final = 64
 _TRIES_MAX: Final = 1_000
-"""Limits on how often a history with repeated values is judged, each time with other writers: about
-``_STEPS_MAX`` micro-operations in total, but between ``_TRIES_MIN`` and ``_TRIES_MAX`` tries."""
+"""A history with repeated values is judged once for each guess of which writes its reads saw.
+All tries together cover about ``_STEPS_MAX`` micro-operations, but the limit on their number is
+always between ``_TRIES_MIN`` and ``_TRIES_MAX``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,7 +110,7 @@ def check(
         workload: A key of ``WORKLOADS``.
         models: Names of ``hearsay.checker.consistency_models``, or aliases.
         budget: Only its deadline counts; a search that was given up is Inconclusive.
-        assumed: The order that each register keeps by itself, if that is known.
+        assumed: Whether each register by itself may be assumed to be sequential or linearizable.
 
     Returns:
         ``Invalid`` with the anomalies that rule out one of the models. Its note says which models
@@ -193,7 +194,7 @@ def _judged(
     *,
     explains: bool = True,
 ) -> Judgement:
-    """Judge a history as if each read revealed which write it saw.
+    """Judge a history once, without guessing which write a read of a repeated value saw.
 
     If ``explains`` is false, the findings say only which of ``models`` are ruled out.
     """
@@ -255,7 +256,11 @@ def _judged(
 def _weakest_without_order(
     orders: Orders, models: Iterable[str], broken: Iterable[str]
 ) -> Iterator[str]:
-    """Yield, for each of ``models`` not yet ruled out, the weakest implied model with no order."""
+    """Yield the weakest models to report as violated because the order they demand does not exist.
+
+    Each is implied by one of ``models``. Skip those of ``models`` that imply a model which is in
+    ``broken`` or was already yielded.
+    """
     found = set(broken)
     for model in models:
         needed = implied_by(model)

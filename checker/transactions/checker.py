@@ -1,4 +1,4 @@
-"""The checker of transactions, as workloads and commands choose it.
+"""Define the transaction checker and its options, for use by workloads and commands.
 
 The implementation is in ``check`` and is imported only when a history is judged: it takes long to
 load, and most histories hold no transactions.
@@ -51,8 +51,8 @@ DEFAULT_MODELS: Final = ("strict-serializable",)
 class KeyAssumptions:
     """Assumptions about each key by itself.
 
-    ``sequential_keys``: each process sees the key change in one order. ``linearizable_keys``: this
-    is also the order of real time.
+    ``sequential_keys``: all processes see the key's values in the same order.
+    ``linearizable_keys``: that order also agrees with real time.
     """
 
     sequential_keys: bool = False

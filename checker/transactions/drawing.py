@@ -70,7 +70,7 @@ class _Box:
 def draw(finding: Finding, words: Words) -> Iterator[str]:
     """Yield an SVG document for each cycle of a finding; the same finding gives the same text.
 
-    There are two cycles if either order of two writes closes one.
+    A finding has two cycles if it shows that both orders of two writes are impossible.
     """
     names = {row: f"T{number}" for number, row in enumerate(finding.txns, start=1)}
     for cycle in (finding.steps, *finding.alternatives):

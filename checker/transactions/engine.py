@@ -13,7 +13,7 @@ from hearsay.checker.transactions.polygraph import execution_kernels, visibility
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
 
 COMPILED_FROM: Final = 200_000
-"""The number of steps below which starting numba takes longer than the work itself."""
+"""With fewer array elements to process, starting numba takes longer than the work itself."""
 
 _PLAIN: Final = SimpleNamespace(
     **{

@@ -5,8 +5,9 @@ They are plain functions on arrays and numbers, so that a small history needs no
 was. No kernel calls another.
 
 Arrays are named as in ``hearsay.histories.txn_columns.TxnColumns``. A *version* is a value written
-to a key, and ``writer[v]`` is the micro-operation that wrote version v, or -1. ``problem`` has one
-bit per finding.
+to a key, and ``writer[v]`` is the micro-operation that wrote version v, or -1. ``problem[m]`` has a
+bit for each thing that is wrong with micro-operation m. A read is *external* if its transaction has
+not written the key before.
 
 Example: transaction 0 writes 1 to x; transaction 1 reads 1 and writes 2. The versions 0 and 1 are
 x = 1 and x = 2.
@@ -63,8 +64,8 @@ def index_writes(
 ) -> None:
     """Find out who wrote each version, and which writes are a transaction's last to a key.
 
-    If several wrote a version, choose one that has not failed. If several have not, ``repeated``
-    marks the version: nobody knows which of them wrote what a read saw.
+    The results go into ``writer`` and ``final``. If a version was written more than once, prefer a
+    write that did not fail. If there are several such writes, mark the version in ``repeated``.
     """
     for t in range(len(offset) - 1):
         # Go backward, so that the first write seen of each key is the transaction's last.
@@ -99,7 +100,8 @@ def lost_updates(
 ) -> int:
     """Find pairs of transactions that read one version and both replaced it.
 
-    Return how many there are; those that do not fit into ``one`` are only counted.
+    Store the pairs in ``one`` and ``other``, and what they read in ``slots``. Return the number of
+    pairs, including those that do not fit into the arrays.
     """
     found = 0
     for t in range(len(offset) - 1):
@@ -147,6 +149,7 @@ def build_fans(
 ) -> tuple[int, int]:
     """Add auxiliary nodes that lead to the targets of each slot that has several.
 
+    A *slot* is a group of transactions in which every source precedes every target (see ``Fans``).
     A source may be one of the targets, and must not reach itself. So there are two rows of nodes:
     the j-th of the first row (at even places from ``node_base``) leads to target j and all after
     it, the j-th of the second row (at odd places) to target j and all before it. Example: the

@@ -85,14 +85,17 @@ class Ambiguity:
         return None
 
     def _available(self, at: int, used: set[int]) -> tuple[int, ...]:
-        """Return the writers for a choice; an append is reused only if no other one is left."""
+        """Return the candidate writes for choice ``at``; skip ``used`` appends unless all are."""
         writers = self.choices[at]
         return (
             (tuple(w for w in writers if w not in used) or writers[:1]) if self.lists else writers
         )
 
     def resolved(self, decided: Decisions) -> TxnColumns:
-        """Return the history with a version for each write, and without the undecided reads."""
+        """Return a copy of the history in which each read saw the write that ``decided`` chose.
+
+        Every write gets a version of its own. Reads whose choice is undecided are left out.
+        """
         columns = self.columns
         made = np.flatnonzero(columns.f == WRITE)
         argument = np.full(len(columns.f), -1, dtype=np.int32)

@@ -64,9 +64,9 @@ def broken_guarantees(inferred: Inferred, words: Words, rows: Iterable[int]) -> 
 def _violations(
     inferred: Inferred, words: Words, row: int, key: int, session: _Session
 ) -> Iterator[tuple[str, int, str]]:
-    """Yield the guarantees that a transaction breaks, and update the session.
+    """Yield the guarantees that transaction ``row`` breaks on ``key``, and update ``session``.
 
-    Each comes with the earlier transaction that it refers to, and with what is wrong in words.
+    Each item is (the guarantee, the earlier transaction involved, a phrase on what is wrong).
     """
     name = words.key(key)
     lengths = [words.length(m) for m in words.reads(row, key)]

@@ -15,7 +15,7 @@ from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 _LIST_SHOWN: Final = 12
 """Only the end of longer lists is shown."""
 _STEPS_SHOWN: Final = 5
-"""Transactions with more steps than this show only their steps on the relevant keys, if known."""
+"""A transaction with more micro-operations is abridged to those on the relevant keys."""
 
 _ASSUMED: Final = " (by the order assumed for each key)"
 
@@ -39,7 +39,7 @@ class Words:
         self._lists = lists
 
     def txn(self, row: int, keys: Container[int] | None = None) -> str:
-        """Describe a transaction, and how it ended unless it was answered.
+        """Describe a transaction, and add its outcome if that is failed or unknown.
 
         For a long transaction, show only the steps on ``keys``, if these are given.
 
@@ -88,7 +88,7 @@ class Words:
     def seen(self, m: int, up_to: int | None = None) -> str:
         """Describe what a read saw: ``[1 2]``, ``3``, ``nil``.
 
-        Show only the end of a long list, or the place of the version ``up_to`` and a little more.
+        Cut a list two elements after the version ``up_to``, and show only the end of a long list.
         """
         columns = self._columns
         versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]].tolist()
@@ -222,7 +222,10 @@ class Words:
         raise AssertionError(f"no read shows {step}")
 
     def missed(self, step: Step, one: str, other: str) -> tuple[str, str]:
-        """Say which write of ``other`` a read of ``one`` did not see, and how that is known."""
+        """Return two phrases for an rw edge: which write the read missed, and how that is known.
+
+        ``one`` is the name to use for the reader, ``other`` that for the writer.
+        """
         later = self.writes(step.dst, step.key)
         key = self.key(step.key)
         for m in self.reads(step.src, step.key):

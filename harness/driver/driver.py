@@ -5,13 +5,13 @@ perform the same effects.
 
 Laws:
 
-1.  An invocation is journaled before it is dispatched and never dated later; a
-    completion is never dated earlier than it was.  Both only widen intervals.
+1.  An invocation is journaled before it is dispatched and never dated too late; a
+    completion is never dated too early.  So a recorded interval contains the real one.
 2.  Completions are taken (``completed``) before new calls are made (``poll``).
 3.  A process has at most one call in flight.  An indeterminate completion retires
-    it, and so does the ``reconnect_ops``-th completion of any kind: its worker goes on
-    as process + concurrency, at the same node, with a fresh client.  Every client
-    opened is closed.
+    it, and so does every ``reconnect_ops``-th ok or failed one of its worker (one of the
+    ``concurrency`` parallel callers).  The worker goes on as process + concurrency, at the
+    same node, with a fresh client.  Every client opened is closed.
 4.  A call that has not returned after ``operation_timeout`` is indeterminate, and
     what it returns later is ignored.
 5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
@@ -20,10 +20,10 @@ Laws:
     probing and recovery together take at most ``recovery_max``, the final reads
     ``final_max`` (and the time-out of those in flight), settling ``settle_max``.
 6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
-    then nothing more is invoked.
+    in these two cases no further call is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
-8.  A fault begins when the steps before it are done, so that faults overlap no more than
-    in their schedule.  It is skipped if its own time is over by then; a fault without a
+8.  A fault waits for every earlier ``Inject`` and ``Undo``, so that faults overlap no more than
+    in their schedule.  It is skipped if its scheduled end has passed by then; a fault without a
     duration is skipped if it is late by ``LATE_MAX``.  A note in the journal says why a
     fault never began.
 
@@ -115,7 +115,7 @@ class DriverOptions:
         recovery_max: Limit from the beginning of healing to the first success.
         final_max: Limit for the final reads.
         settle_max: Limit for waiting until all nodes agree.
-        reconnect_ops: A process is retired after this many completed calls; 0 means never.
+        reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
     """
 
     concurrency: int
@@ -209,7 +209,7 @@ class Driver:
 
     @property
     def finished(self) -> bool:
-        """Return whether ``Finished`` was returned."""
+        """Return whether the run is over: ``poll`` has returned the effect ``Finished``."""
         return self._phase is Phase.FINISHED
 
     # --- inputs ------------------------------------------------------------------
@@ -273,13 +273,13 @@ class Driver:
     def undone(
         self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
     ) -> tuple[Effect, ...]:
-        """Note that a fault no longer holds; ``effect`` is recorded in ``FaultEnded``."""
+        """Record that a fault was undone; ``effect`` is whether it had taken effect, if known."""
         self._fault_told(now)
         self._fault_ended(fault, evidence, effect)
         return self._taken()
 
     def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
-        """Note that no fault holds any more and that every node was started."""
+        """Record that healing is over; journal every remaining fault as ended with ``evidence``."""
         self._advance(now)
         for fault in sorted(self._faults_held):
             self._fault_ended(fault, evidence)
@@ -287,7 +287,7 @@ class Driver:
         return self._taken()
 
     def probed(self, problem: str | None, now: Nanos) -> tuple[Effect, ...]:
-        """Note that everything is connected, or what is not ("n1 does not answer")."""
+        """Record the result of a connectivity probe; ``problem`` is ``None`` if all links work."""
         self._advance(now)
         if problem not in (None, self._unconnected):
             self._note(f"not connected: {problem}")
@@ -345,7 +345,7 @@ class Driver:
     # --- phases ------------------------------------------------------------------
 
     def _run_phase(self) -> None:
-        """Do what is due in this phase, and enter the next one if it is over."""
+        """Do what is due in this phase, and enter the next phase if this one is over."""
         over = self._now >= self._phase_over
         match self._phase:
             case Phase.MAIN:
@@ -446,7 +446,7 @@ class Driver:
     # --- faults ------------------------------------------------------------------
 
     def _undo_and_inject(self) -> None:
-        """Take one step at a time (law 8); undo first, so that faults follow without a gap."""
+        """Ask for the next due ``Undo``, or else ``Inject``, unless one is in progress (law 8)."""
         while not self._fault_pending:
             if self._undo_due and self._undo_due[0][0] <= self._now:
                 self._effects.append(Undo(heapq.heappop(self._undo_due)[1]))

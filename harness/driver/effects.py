@@ -1,6 +1,7 @@
 """The effects that the driver asks for.  Pure data.
 
-Whoever drives a run performs them in order; see ``hearsay.harness.driver.driver``.
+A live or simulated run performs them in order; see ``hearsay.harness.driver.driver``.
+"Answer with ``healed``" means: when the effect is done, call ``Driver.healed``.
 """
 
 from __future__ import annotations
@@ -69,7 +70,10 @@ class ProbeConnectivity:
 
 @dataclass(frozen=True, slots=True)
 class AwaitSettled:
-    """Wait until all nodes agree, at most until ``until``.  Answer with ``settled``."""
+    """Wait, at most until ``until``, for all nodes to agree on one leader and one log.
+
+    Answer with ``settled``.
+    """
 
     until: Nanos
 

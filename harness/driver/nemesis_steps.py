@@ -20,16 +20,16 @@ Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
 
 
 class NemesisSteps:
-    """The fault steps of one run, live or simulated.
+    """Performs the ``Inject``, ``Undo`` and ``HealCluster`` steps of one live or simulated run.
 
     Args:
         driver: Is told the result of each step.
-        system: The system under test, which the steps affect through its capabilities.
+        system: The system under test, into which the faults are injected.
         schedule: The faults, by number.
         rng: Chooses the nodes that a fault hits.
         now: Returns the time of the run.
         obey: Performs the effects that the driver returns.
-        patience: A context that ends a step with ``TimeoutError`` if it takes too long.
+        patience: Returns a context manager that raises ``TimeoutError`` if a step takes too long.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class NemesisSteps:
         self._injected: dict[int, Injected] = {}
 
     async def take(self, step: Inject | Undo | HealCluster) -> None:
-        """Take one step, and tell the driver the result."""
+        """Inject a fault, undo a fault or heal the cluster, and tell the driver the result."""
         match step:
             case Inject(fault=number):
                 await self._inject(number)

@@ -37,7 +37,7 @@ from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
 GRACE_MS: Final = 1000
-"""How much longer the driver waits than our own clients, whose time-outs give better reasons."""
+"""The driver times a call out this much later than our own clients, which can say why it failed."""
 
 ALL_AT_ONCE: Final = 3
 """How many faults may hold at once with ``--faults all``, unless an option says otherwise."""
@@ -119,7 +119,9 @@ def node_names(config: RunOptions) -> tuple[names.NodeId, ...]:
 
 
 def scheduled(config: RunOptions) -> RunOptions:
-    """Return ``config`` with the fault kinds of its schedule file, if any, and enough time.
+    """Return ``config`` with the fault kinds of its schedule file, if any.
+
+    The run is also lengthened if it would end before that schedule does.
 
     Raises:
         BadInput: The file is wrong.
@@ -176,7 +178,7 @@ def _no_final_reads(calls: Iterable[Call]) -> Generator:
 
 
 def session_timeouts(config: RunOptions) -> SessionTimeouts:
-    """Return the clients' time-outs; one attempt gets half, leaving time to ask another node."""
+    """Return the clients' time-outs; an attempt gets half of a call's time, to allow a retry."""
     return SessionTimeouts(
         attempt=names.Nanos(config.operation_timeout_ms * MS // 2),
         operation=names.Nanos(config.operation_timeout_ms * MS),

@@ -1,4 +1,4 @@
-"""Explain which node waits for which in a cluster that does not come to rest."""
+"""Explain which node waits for which in a cluster that does not agree on a leader and a log."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Statuses = Mapping[NodeId, Status]
 
 
 def waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, ...]:
-    """Return every reason why a node is not at rest, in the order of ``nodes``.
+    """Return every reason why a node is not at rest, as ``agreement.disagreement`` defines it.
 
     ``statuses`` were all taken at one moment; nodes that did not answer are missing.
     """
@@ -167,7 +167,7 @@ def _for_entries(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
 
 
 def _circle(node: NodeId, statuses: Statuses) -> tuple[NodeId, ...]:
-    """Return the nodes along a circle of pulls from ``node`` back to itself, or nothing."""
+    """Return the cycle of sync sources from ``node`` back to itself; ``()`` if there is none."""
     path = [node]
     while len(path) <= len(statuses):
         status = statuses.get(path[-1])

@@ -100,7 +100,11 @@ class HuntSummary:
 
     @property
     def disappoints(self) -> bool:
-        """Return whether a bug that is usually found was missed, or correct nodes were accused."""
+        """Return whether the hunts did worse than expected.
+
+        Either a run of correct nodes was invalid, or more than half of the hunts missed a bug that
+        random runs should find.
+        """
         if self.bug == CORRECT:
             return self.caught > 0
         return CATALOGUE[self.bug].random and self.caught * 2 < len(self.hunts)
@@ -115,7 +119,7 @@ def hunt(
     *,
     explorer: type[Explorer] = RandomSearch,
 ) -> Hunt:
-    """Hunt ``bug`` once.
+    """Simulate runs on nodes with ``bug`` until one catches it or ``budget`` is used up.
 
     Args:
         number: Chooses the seeds; each hunt for the same bug has a different number.
@@ -160,11 +164,10 @@ def _in_turn(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
 
 
 def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
-    """Return the run of ``seed`` on nodes with the bug ``mutant``; ``None`` stands for correct
-    nodes.
+    """Return the plan of ``seed`` for nodes with the bug ``mutant``, or correct ones if ``None``.
 
     If ``guided``, the conditions that trigger the bug are made likely.  Correct nodes get the
-    conditions of each bug in turn.
+    conditions of some bug of the catalogue, which the seed selects.
     """
     suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
     bug = None if mutant is None else mutant.name

@@ -37,9 +37,9 @@ ASSERTION = "in-node assertion"
 
 
 def judged(schedule: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Run a directed schedule on the wrong nodes that it names, and again on correct nodes.
+    """Run a directed schedule on the mutants that it names, and again on correct nodes.
 
-    Return the findings of both.
+    Return the names of the rules broken in the first run, and of those broken in the second.
     """
     wrong, right = JudgedWorld(), JudgedWorld(obeys_rules=False)
     for stanza in parse(schedule):
@@ -58,7 +58,7 @@ class JudgedWorld(DirectedWorld):
 
 
 def findings(world: DirectedWorld) -> tuple[str, ...]:
-    """Return the names of everything that is wrong, beginning with broken invariants."""
+    """Return the names of the rules that were broken in ``world``, Raft's invariants first."""
     found = list(_broken_invariants(world))
     if any(_violations(world)):
         found.append(ASSERTION)
@@ -107,7 +107,8 @@ class DirectedOperation:
 def operations(world: DirectedWorld) -> list[DirectedOperation]:
     """Return the operations of all clients, except those that were certainly not executed.
 
-    All requests of one session are the same operation, sent again.
+    Writes with the same ``Session`` (client and sequence number) are retries of one operation.
+    Reads count only if they were answered, and asked for linearizable or lease consistency.
     """
     transmissions: dict[object, list[Heard]] = {}
     for heard in world.asked:

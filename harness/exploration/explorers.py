@@ -1,8 +1,8 @@
 """Choose which simulated run to try next.
 
 The next run is drawn at random, or is a variant of a run that reached new states, or gives its
-messages random priorities.  An explorer depends only on the seeds, and on what runs have taught it
-in the order of their seeds.  So the number and the speed of the processes change nothing.
+messages random priorities.  An explorer's choices depend only on the seeds and on the results of
+earlier runs, taken in the order of their seeds: not on the number or speed of worker processes.
 """
 
 from __future__ import annotations
@@ -245,7 +245,7 @@ def _reseeded(rng: random.Random, plan: Plan, fresh: Plan) -> Plan:
 
 
 def _suitable(schedule: Schedule, config: RunOptions) -> Schedule:
-    """Return the schedule without faults that such a cluster is not expected to survive."""
+    """Return the schedule without clock faults that break leases, if ``config`` reads by lease."""
     kept = [step for step in schedule.steps if _suits(step.fault, config)]
     return structs.replace(schedule, steps=tuple(kept))
 

@@ -50,7 +50,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
 }
 """For each condition that triggers bugs (``Need``), the kinds of faults that bring it about."""
 ENTRIES_BYTES_MAX: Final = 1_000
-"""Bytes of entries in one batch, where that is limited; a backlog of seconds exceeds it."""
+"""The size limit that ``narrow`` sets for a batch of entries; a few seconds of writes exceed it."""
 QUIET_HZ: Final = 5.0
 """Calls per second in a quiet run.
 
@@ -86,7 +86,8 @@ class Draft:
     """What a seed has drawn for a run, before its faults are planned.
 
     Attributes:
-        rare, forwarding: As in ``WorldOptions``.
+        rare: The probability of an unusual event, such as a long delay, per message and node start.
+        forwarding: Whether clients let any node forward their writes to the leader.
         at_once: How many faults may hold at once.
     """
 
@@ -217,7 +218,7 @@ def _straggling(rng: random.Random, draft: Draft) -> Draft:
 def _drifting(rng: random.Random, draft: Draft) -> Draft:
     """Let clocks drift apart by far more than messages take.
 
-    Elections come as early as they may, and clients soon ask another node.
+    Election time-outs stay near their minimum, and clients soon time out and ask another node.
     """
     unit = rng.choice((200, 300)) * MS
     config = structs.replace(draft.config, operation_timeout_ms=unit // MS)
@@ -251,7 +252,7 @@ def _flapping(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _peaceful(rng: random.Random, draft: Draft) -> Draft:
-    """Remove all disturbances but the faults, and make the faults long.
+    """Make the network and the disks fast and reliable, and make the scheduled faults long.
 
     If the cluster has not made progress by the end of such a fault, it never would have.
     """
@@ -285,7 +286,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
 def coarse(draft: Draft) -> Draft:
     """Tell nodes to tolerate a very large clock drift, and let clocks drift up to it.
 
-    Then it matters whether leases leave enough of a margin.
+    This exposes leases whose safety margin for clock drift is too small.
     """
     allowed = 900_000
     # Two clocks that drift by this in opposite directions are just within the limit.
@@ -307,7 +308,7 @@ def compacting(rng: random.Random) -> Settings:
 
 
 def narrow(rng: random.Random) -> Settings:
-    """Draw limits so small that the backlog of a busy cluster reaches them."""
+    """Draw byte limits for batches and uncommitted entries that a busy cluster will reach."""
     return {
         "batch_bytes_max": ENTRIES_BYTES_MAX,
         "uncommitted_bytes_max": rng.choice((500, 2_000)),

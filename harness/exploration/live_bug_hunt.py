@@ -40,7 +40,7 @@ def why_not_live(mutant: Mutant) -> str | None:
 def live_config(mutant: Mutant | None, seed: int, time_s: float) -> RunOptions:
     """Return the options of a live run in which ``mutant`` is likely to show.
 
-    ``None`` stands for correct nodes.
+    If ``mutant`` is ``None``, the nodes are correct.
     """
     if mutant is None:
         return RunOptions(seed=seed, time_s=time_s)

@@ -27,7 +27,7 @@ from hearsay.nemesis.fault import kind_of
 
 _CANDIDATES: Final = 32
 _AFTERMATH_NS: Final = SECOND
-"""A state counts for a fault until this long after its end, because recovery reveals many bugs."""
+"""States up to this long after a fault's end are credited to the fault: recovery reveals bugs."""
 
 
 class LiveExplorer:

@@ -58,7 +58,7 @@ _UNSAFE_FOR_LEASES: Final = frozenset(
 CALLS_WANTED: Final = 75
 """The number of calls that must fit into the fault-free time of a run.
 
-This is 1.5 times the minimum that workloads demand (``VacuityChecker``).
+This is 1.5 times the minimum below which ``VacuityChecker`` makes a run inconclusive.
 """
 
 
@@ -146,7 +146,7 @@ def _world(config: RunOptions, draft: Draft) -> WorldOptions:
 
 
 def refitted(plan: Plan) -> Plan:
-    """Adjust a plan after one of its parts was replaced."""
+    """Return a mutated plan with batch limits and client time-outs that fit its other settings."""
     config, world = _fitted(plan.config, plan.world)
     return replace(plan, config=config, world=_roomy(config, world))
 
@@ -192,8 +192,8 @@ def _faults(rng: random.Random) -> tuple[str, ...]:
 def _pace(rng: random.Random, node: Settings) -> Pace:
     """Draw how faults follow each other: with time to recover, or one right after the other.
 
-    All times are in milliseconds or in time-outs of the nodes: a fault that lasts about as long as
-    an election interferes with it.
+    In half of the draws the times scale with the election time-out, because a fault that lasts
+    about as long as an election interferes with it.
     """
     longest = int(node["election_timeout_max_ns"] or 0)
     shortest, recovery = rng.choice(((2000, 1500), (500, 1500), (500, 200), (100, 100)))
@@ -262,8 +262,8 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
     """Adjust batches and client time-outs so that a healthy cluster can keep up.
 
     With one entry per pull over slow links, a backlog would grow all the time: nearly every call
-    would time out, so the run would prove nothing, and nobody could say how long the nodes need to
-    agree.
+    would time out, so the run would prove nothing, and followers might not catch up within the
+    time limit for settling.
     """
     node, network, disk = world.node, world.network, world.disk
     pull_ns = 2 * _one_way_ns(network) + disk.sync_max_ns
@@ -287,8 +287,8 @@ def _rich(plan: Plan, draft: Draft) -> Plan:
 
     Time between two faults counts only from when there is a leader again and clients have given up
     lost calls.  If membership changes overlap with other faults, only the time before the first
-    fault counts: such a change waits for a leader, there is none while the other faults hold, and
-    these are undone only after the change.
+    fault counts: the run may stall, since the change waits for a leader, the other faults prevent
+    an election, and they are undone only after the change.
     """
     # Use the drawn values, so that options set by the user do not shift the faults in time.
     rate_hz, concurrency = draft.config.rate_hz, draft.config.concurrency
@@ -318,7 +318,7 @@ def _rich(plan: Plan, draft: Draft) -> Plan:
 
 
 def _lulls(steps: Sequence[Timed], until_ns: int) -> list[int]:
-    """Return how long no fault holds before, between and after ``steps``, in nanoseconds."""
+    """Return the length in nanoseconds of each fault-free gap before, between and after faults."""
     lulls, ended_ns = [], 0
     for step in steps:
         lulls.append(max(0, step.at_ns - ended_ns))

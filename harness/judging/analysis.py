@@ -100,15 +100,15 @@ def checks_of(
     *,
     promises: Promises = NONE,
 ) -> dict[str, Callable[[], Verdict]]:
-    """Return all checks of a run by their names; a check is made when it is called.
+    """Return, by name, a function for each check of a run; calling it computes the verdict.
 
     Args:
         checkers: The checkers of the run's workload.
         history: The operations and faults of ``events``.
         traces: The events that each node recorded; ``None`` for a user's own system, which records
             none.
-        promises: Bounds on the time and memory that nodes need.  Without them, the behavior of
-            nodes while faults hold is not judged.
+        promises: Bounds on the time and memory that nodes need.  Without them, the checks
+            "availability" and "backlog" are left out.
     """
     checks: dict[str, Callable[[], Verdict]] = {
         checker.name: partial(judge, checker, history, budget) for checker in checkers

@@ -39,7 +39,7 @@ _SINGLE: Final[Mapping[str, str]] = {
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
-    """Return the checkers of a run's workload, with the condition or model set in its options.
+    """Return the checkers of a run's workload, set to check the guarantee that its options name.
 
     Raises:
         BadInput: There is no such workload, condition or model, or they do not fit together.

@@ -1,8 +1,8 @@
 """Say what is known about the cause of a violation: what a node missed, and which fault held.
 
 Pure.  A diagnosis is only made where the traces of the nodes prove it, and it is about the same
-answer or event that the headline accuses.  Nodes of users' own systems write no traces: then it
-says which fault came between two answers that contradict each other.
+answer or event as the anomaly's headline.  Nodes of users' own systems write no traces; for them,
+the diagnosis says which fault came between two answers that contradict each other.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class _Entry:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """A node's state when it got a request: its last applied index, and its role in words.
+    """A node's state when a request was sent to it: its last applied index, and its role in words.
 
     ``role`` is "" if the node restarted or changed its role before it answered.
     """
@@ -119,7 +119,7 @@ class Diagnosis:
     Args:
         history: The operations, and the faults that nodes suffered.
         traces: The events of every node; their times are on the clock of the history.
-        writes: The operation behind each write, by client and sequence number.
+        writes: The index in ``history`` of each write request, by client and sequence number.
         attempts: The requests that clients sent for each operation, in order of time.
     """
 
@@ -168,7 +168,7 @@ class Diagnosis:
         )
 
     def of(self, anomaly: Anomaly) -> Found:
-        """Return what explains an anomaly, if the traces prove it."""
+        """Return the diagnosis of ``anomaly``; its sentence is "" if no cause is known."""
         if not anomaly.evidence:
             return Found(self._around.explain(anomaly))
         count = len(self._history.ops)
@@ -223,9 +223,10 @@ class Diagnosis:
         return NOTHING
 
     def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Found:
-        """Say which node gave the answer that cannot be explained, and what was wrong with it.
+        """Say which node gave the impossible answer to ``culprit``, and what state it was in.
 
-        ``before`` is the latest entry of the evidence that the node should have applied by then.
+        ``before`` is the log entry of the latest write in the evidence that completed before
+        ``culprit`` began.  ``repeated`` is a clause to put first, or "".
         """
         asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
         node = self._answerer(culprit)
@@ -320,7 +321,7 @@ class Diagnosis:
         return ""
 
     def _lost(self, entry: _Entry, acts: Acts) -> Found:
-        """Explain that another entry took the place of an acknowledged one."""
+        """Say that a node applied another entry at the index of ``entry``; else ``NOTHING``."""
         for term, node in self._applied.get(entry.index, {}).items():
             if term != entry.term:
                 return Found(
@@ -332,12 +333,12 @@ class Diagnosis:
         return NOTHING
 
     def _answer_to(self, op: Op) -> Attempt | None:
-        """Return the request that was answered, if clients recorded it."""
+        """Return the last recorded request for ``op`` if it was answered; otherwise ``None``."""
         last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
         return None if last is None or last.answer != "answered" else last
 
     def _state_of(self, asked: Attempt) -> _State | None:
-        """Return the state in which a node answered; ``None`` if its trace does not tell."""
+        """Return the state of ``asked.node`` when that request was sent; ``None`` if unknown."""
         if asked.returned is None or asked.node not in self._traces:
             return None
         if asked.node in self._around.shifted:

@@ -21,7 +21,7 @@ SELDOM: Final = 1e-5
 BACKLOG: Final = 1_000
 """How many entries, or chunks of a snapshot, a node may lack when it comes back."""
 ENTRY_BYTES_MIN: Final = 32
-"""The size with which the smallest entry is counted (``core/log/log.py``)."""
+"""Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,7 +29,8 @@ class Promises:
     """Bounds that a cluster promises to keep; ``None`` means that there is no bound to judge by.
 
     Attributes:
-        patience: How long nodes that no fault disturbs may take to elect, abdicate and commit.
+        patience: How long nodes that no fault disturbs may take to elect a leader, to step down
+            as an isolated leader, and to commit an entry.
         backlog_max: How many uncommitted entries of its own term a leader may hold.
     """
 
@@ -43,7 +44,7 @@ NONE: Final = Promises()
 def promises_of(world: WorldOptions | None) -> Promises:
     """Return what the cluster of ``world`` promises.
 
-    ``None`` stands for a live cluster, which promises nothing: its machine may be slow.
+    ``world`` is ``None`` for a live cluster, which promises nothing: its machine may be slow.
     """
     if world is None:
         return NONE
@@ -92,8 +93,8 @@ def _rounds(world: WorldOptions, node: NodeConfig) -> int | None:
     """Return how many elections in a row may split the votes; ``None`` if any number may.
 
     Votes are not split if the first candidate's request reaches the others before the election
-    timeout of any of them ends.  By then its pre-vote has gone to the others and back, its own vote
-    onto its disk, and its request to the others.
+    timeout of any of them ends.  That takes a round trip for the pre-vote, a disk sync for the
+    candidate's own vote, and one more message for the request.
     """
     network, disk = world.network, world.disk
     one_way = (network.latency_min_ns + network.latency_max_ns) * (1 + network.jitter / 3) / 2

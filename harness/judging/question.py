@@ -57,7 +57,8 @@ class CheckOptions:
         staleness_max_seconds: How stale a read may be, for bounded staleness.
         jobs: How many keys are searched in parallel.
         consistency_models: The isolation that transactions must have, such as "serializable".
-        sequential_keys, linearizable_keys: What may be assumed of each register by itself.
+        sequential_keys, linearizable_keys: Whether the transaction checker may assume that each
+            key by itself is sequentially consistent, or linearizable.
     """
 
     model: str | None = None
@@ -90,7 +91,7 @@ class Question:
     """How a history is judged.
 
     Attributes:
-        name: The option that chooses this: "--model register".
+        name: The command-line option that selects these checkers, such as "--model register".
         form: How other tools write such histories.
         checkers: The checkers that judge it.
         is_default: Whether neither the user nor the file named a model or a workload.
@@ -219,7 +220,7 @@ def _by_model(name: str, asked: CheckOptions) -> Question:
 def _condition(
     asked: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
 ) -> Checker:
-    """Return the checker of the condition that the user wants, for objects that are a ``model``."""
+    """Return the checker of ``asked.condition`` (by default linearizability) for ``model``."""
     name = asked.condition or LINEARIZABLE
     if name not in CONDITIONS:
         fitting = known if has_values(model) else CONDITIONS_OF_ALL
@@ -308,9 +309,9 @@ def weaker(condition: str | None) -> str | None:
 def as_asked(
     name: str, checker: Checker, asked: CheckOptions, known: Sequence[str] = CONDITIONS
 ) -> Checker:
-    """Return a checker of the workload ``name``, with the user's condition or isolation level.
+    """Return ``checker``, changed to check the condition or isolation level in ``asked``.
 
-    ``known`` are the conditions to list in the error message for an unknown one.
+    ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
     """
     match checker:
         case VacuityChecker():

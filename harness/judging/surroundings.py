@@ -1,4 +1,4 @@
-"""Describe a node's situation at a given moment: its role, its log, its source, and the faults."""
+"""Describe a node's situation at a given moment: its role, log, sync source and faults."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Surroundings:
             if effects_of(fault.kind) & Effect.SHIFTS_CLOCK
             for node in fault.nodes
         }
-        """The nodes whose traces have wrong times, which cannot be compared with any others."""
+        """The nodes whose clocks a fault has shifted, so that their trace times are unreliable."""
 
     def leader(self, at: int) -> Leadership | None:
         """Return the leadership with the highest term that had certainly begun by ``at``."""

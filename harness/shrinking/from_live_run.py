@@ -25,7 +25,7 @@ from hearsay.workloads.generators.scripted import script_of
 
 
 def closest(run: RunDirectory, record: RunRecord) -> Plan:
-    """Return the simulated run that is closest to a live run.
+    """Return the plan of a simulated run with the same calls and faults as the live ``run``.
 
     Raises:
         BadInput: The run cannot be simulated, or one of its files is malformed.
@@ -50,9 +50,9 @@ def closest(run: RunDirectory, record: RunRecord) -> Plan:
 
 
 def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
-    """Return the calls of the main phase, which a simulated run begins at time 0.
+    """Return the invocations of the main phase, with times counted from the start of that phase.
 
-    In a live run it begins when the nodes are ready, which takes seconds.
+    In a simulated run the phase starts at time 0; in a live run it starts when the nodes are ready.
     """
     notes = {event.text: event.time for event in events if isinstance(event, Note)}
     began = notes.get(Phase.MAIN.value, 0)

@@ -1,7 +1,7 @@
 """Store a shrunk run as a regression test: a small file that people can read and tests can run.
 
-Each step is one line.  The file determines the run completely, so it stays the same when workloads
-change or plans are drawn differently.
+Each step (a call or a fault) is one line.  The file determines the run completely, so the run stays
+the same when workloads change or plans are drawn differently.
 """
 
 from __future__ import annotations
@@ -94,7 +94,8 @@ def shrunk(
 ) -> Regression | None:
     """Shrink a failing ``plan`` until ``spent`` says that the budget is used up.
 
-    Return ``None`` if the plan no longer fails with its calls written down as a script.
+    Return the smallest failing plan found, as a regression test; ``None`` if ``plan`` no longer
+    fails when its calls are replayed from a script.
     """
     failures = failures_in(simulate(plan).verdicts(judging()))
     shrinking = Shrinking(plan, failures, judging=judging, may_go_on=lambda _: not spent())
@@ -143,7 +144,7 @@ def read_steps(directory: Path) -> dict[str, int]:
 
 
 def pytest_file(regression: Regression, data: str) -> str:
-    """Return a pytest file that runs the regression in the file ``data`` beside it."""
+    """Return the source of a pytest module that runs the file named ``data`` next to it."""
     steps = "\n".join(f"    {line}" for line in regression.story)
     name = regression.config.bug or f"seed_{regression.config.seed}"
     expected = "" if regression.config.bug is None else "    assert REGRESSION.fails()\n"

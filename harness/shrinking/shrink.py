@@ -41,9 +41,9 @@ SHORT: Final = 2_000 * MS
 """The duration of a run is halved only while the result exceeds this, in nanoseconds."""
 
 FEW_STEPS: Final = 30
-"""Some searches are worth their time only for runs with at most this many steps."""
+"""The more expensive shrinking passes are tried only for runs with at most this many steps."""
 SHIFTS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
-"""Milliseconds by which faults are shifted against calls, if there are few steps."""
+"""Milliseconds by which faults are moved relative to calls, if the run has few steps."""
 
 CHOICES_MAX: Final = 60
 """Subsets of the steps are tried only while there are at most this many of one size."""
@@ -106,8 +106,8 @@ class Shrinking:
             failures: The failures that ``plan`` shows; the search keeps the one that comes first in
                 the run.
             judging: Returns the budget of the checkers for one run.
-            may_go_on: Is asked before each run once the calls are recorded as a script; the search
-                ends if it returns false.
+            may_go_on: Is called before each run; if it returns false, the search raises ``Spent``.
+                It is not called until ``best`` has a script of calls.
             saw: Is called after each run.
         """
         self.best = plan

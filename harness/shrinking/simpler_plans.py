@@ -56,7 +56,7 @@ from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.workloads.options import Setting
 
 QUICKLY: Final = 10 * SECOND
-"""A cluster comes to rest within this time after the few steps of a small run."""
+"""A short time limit for settling, which suffices for small runs; tried before ``SETTLE_MAX``."""
 
 _CUT: Final = re.compile(r"(\w+) -x-> (\w+)")
 """Matches the cuts in the text of ``hearsay.nemesis.partition.describe_cuts``."""
@@ -177,7 +177,7 @@ def moments(plan: Plan) -> tuple[int, ...]:
 
 
 def retimed(plan: Plan, move: Callable[[int], int]) -> Plan:
-    """Apply ``move`` to every moment of the plan.  It must keep their order."""
+    """Return the plan with each time t replaced by ``move(t)``, which must preserve order."""
     calls = [dataclasses.replace(call, at_ns=Nanos(move(call.at_ns))) for call in calls_of(plan)]
     faults = []
     for step in faults_of(plan):
@@ -188,7 +188,7 @@ def retimed(plan: Plan, move: Callable[[int], int]) -> Plan:
 
 
 def rounded(plan: Plan, unit: int) -> Plan:
-    """Round every moment to a multiple of ``unit`` nanoseconds."""
+    """Round all times in the plan to a multiple of ``unit`` nanoseconds."""
     return retimed(plan, lambda time: (time + unit // 2) // unit * unit)
 
 
@@ -200,14 +200,14 @@ def shifted(plan: Plan, shift: int) -> Plan:
 
 
 def postponed(plan: Plan, number: int, unit: int) -> Plan:
-    """Delay ``moments(plan)[number]`` to a multiple of ``unit``, and all later moments with it."""
+    """Round ``moments(plan)[number]`` up to a multiple of ``unit``; shift later times equally."""
     time_was = moments(plan)[number]
     missing = -time_was % unit
     return retimed(plan, lambda time: time + missing if time >= time_was else time)
 
 
 def nearer(plan: Plan, number: int, gap: int) -> Plan:
-    """Move ``moments(plan)[number]`` to ``gap`` after the previous moment; later ones follow."""
+    """Cut the pause before ``moments(plan)[number]`` to ``gap``; shift later times equally."""
     times = moments(plan)
     before = times[number - 1] if number else 0
     saved = times[number] - before - gap
@@ -236,9 +236,9 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
 def fewer_workers(plan: Plan) -> Iterator[Plan]:
     """Yield plans with fewer workers, the fewest first.
 
-    First one worker makes all calls. Then workers without calls are left out, and the others are
-    numbered either in the order of their first call, or so that each still contacts the same node
-    first.
+    In the first plan one worker makes all calls. The other two leave out the workers without calls,
+    and renumber the rest: in the order of their first call, or so that each keeps the node that it
+    contacts first.
     """
     used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
     nodes = plan.config.nodes
@@ -291,7 +291,10 @@ STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
 
 
 def calmer(plan: Plan) -> Iterator[Plan]:
-    """Yield plans in which less happens by chance, the calmest first."""
+    """Yield plans with steadier links, disks or clocks, or with default options for clients.
+
+    The first plan makes most of these changes at once; each later plan makes one.
+    """
     world, config = plan.world, plan.config
     calm = WorldOptions(nodes=world.nodes, node=world.node, network=STEADY, disk=_steady(world))
     usual = RunOptions(seed=0)
@@ -429,7 +432,7 @@ def _better_weather(fault: BadWeather) -> Iterator[BadWeather]:
 
 
 def _rounder(time: int, least: int) -> Iterator[int]:
-    """Yield rounder values of ``time``, the roundest first, but none below ``least``."""
+    """Yield ``time`` rounded to 1 s, 100, 10 and 1 ms, unless unchanged or below ``least``."""
     for unit in (SECOND, 100 * MS, 10 * MS, MS):
         near = (time + unit // 2) // unit * unit
         if near >= max(least, 1) and time % unit:

@@ -53,8 +53,8 @@ LOOK_INTERVAL: Final = Nanos(100_000_000)
 class SimulatedRun:
     """One simulated run.
 
-    When ``run`` returns, ``events`` is its journal, and ``problem`` says why it is incomplete, if
-    it is.
+    When ``run`` returns, ``events`` is the journal, and ``problem`` says why the run is incomplete,
+    or is ``None``.
     """
 
     def __init__(
@@ -166,7 +166,8 @@ class SimulatedRun:
     def _take_steps(self, _: object) -> None:
         """Take the steps of the nemesis one after another.
 
-        Time may pass within a step, and cause further calls of this method; they return at once.
+        A step may advance virtual time, so the scheduler may call this method again meanwhile.
+        Such a nested call returns at once.
         """
         if self._stepping:
             return

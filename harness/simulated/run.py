@@ -40,7 +40,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNe
 SETTLE_MAX: Final = Nanos(120_000_000_000)
 """How long a healed cluster may take to settle: with some seeds nodes catch up entry by entry.
 
-Virtual time costs little.
+The limit is generous, because waiting in virtual time costs little.
 """
 
 
@@ -166,7 +166,7 @@ def simulate(
 ) -> Simulated:
     """Simulate ``plan`` to its end.
 
-    Its configuration says which kind of nodes to run, unless ``mutant`` is given.
+    The nodes have the bug ``plan.config.bug``, if any; ``mutant`` overrides that.
     ``make_network`` can replace the simulated network, to record its messages for example.
     """
     mutant = mutant_of(plan) if mutant is None else mutant

@@ -13,7 +13,7 @@ from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 
 
 def _converter(kind: type[Any]) -> Callable[[int, Any], NodeEvent]:
-    """Return a converter for one type of event; its counterpart has the same name and fields."""
+    """Return a function that converts a ``kind`` event to the ``NodeEvent`` of that name."""
     made: Callable[..., NodeEvent] = getattr(trace, kind.__name__)
     names = tuple(field.name for field in fields(kind))
     assert made.__struct_fields__ == ("at", *names), kind  # type: ignore[attr-defined]

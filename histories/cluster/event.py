@@ -44,7 +44,7 @@ class Invoked(Struct, frozen=True, kw_only=True, tag_field="event", tag="invoked
 class Completed(
     Struct, frozen=True, kw_only=True, omit_defaults=True, tag_field="event", tag="completed"
 ):
-    """The outcome of an operation is known.
+    """An operation ends with an outcome, which may be indeterminate.
 
     The event is written after the outcome arrived; ``time`` is never earlier than its arrival.
     ``node`` is the node that was asked last, or "" if that is unknown.
@@ -107,7 +107,7 @@ class LogAlarm(Struct, frozen=True, kw_only=True, tag_field="event", tag="log_al
 
 
 class Wait(Struct, frozen=True):
-    """A node that waits for others while the cluster should come to rest.
+    """A node that still waits for other nodes after all faults were healed.
 
     ``awaits`` names those nodes, as far as they are known; ``reason`` says why it waits.
     """
@@ -118,12 +118,12 @@ class Wait(Struct, frozen=True):
 
 
 class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled"):
-    """The cluster had time to come to rest after all faults were healed.
+    """The result of waiting for the cluster to converge after all faults were healed.
 
     ``settled`` is true if there is one leader, and every node has the same log, committed and
     applied.  ``detail`` says so in words, or which nodes lacked what.  ``waits`` says which nodes
-    waited for others at that time.  ``last_reads_from`` is when the clients began their last reads,
-    ``None`` if they did not finish them.
+    waited for others at that time.  ``last_reads_from`` is when the clients began their final
+    reads, ``None`` if they did not finish them.
     """
 
     time: Nanos

@@ -79,7 +79,7 @@ class Documents:
         return enumerate(chain.from_iterable(chunk.values for chunk in self.chunks(progress)))
 
     def place_of(self, number: int, field: str) -> Place:
-        """Return where a field of an entry begins, or the entry itself if it lacks the field."""
+        """Return where ``field`` of entry ``number`` begins; if absent, where the entry begins."""
         for chunk in self.chunks():
             if number < len(chunk.values):
                 span = list(spans(chunk.text))[number]
@@ -100,10 +100,10 @@ class Documents:
 def _next(
     text: str, place: Place, closing: str, read: Callable[[str], list[Data]], *, is_last: bool
 ) -> tuple[Chunk, int, str]:
-    """Return the whole values at the beginning of ``text``, where they end, and ``closing``.
+    """Parse the complete values at the start of ``text``.  Return (chunk, end offset, closing).
 
-    ``closing`` is the bracket that must end the file, or "".  The opening bracket and comments are
-    replaced by blanks, so that all else keeps its place.
+    ``closing`` is the bracket that must end the file, or ""; pass it on to the next call.  The
+    opening bracket and comments are replaced by blanks, so that offsets do not change.
     """
     whole = text
     if ";" in text:
@@ -126,7 +126,10 @@ def _next(
 
 
 def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tuple[list[Data], int]:
-    """Parse ``text[:end]``, or failing that all complete values.  Return them and their end."""
+    """Return the values in ``text[:end]``, and the offset at which they end.
+
+    If that slice does not parse, take all complete values of ``text`` instead.
+    """
     try:
         return read(text[:end]), end
     except (ValueError, RecursionError):
@@ -139,7 +142,7 @@ def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tup
 
 
 def _likely_end(text: str) -> int:
-    """Return a position before which all entries are probably whole; 0 if none is found."""
+    """Return the offset of the last likely boundary between two entries; 0 if none is found."""
     begin = len(text)
     while (begin := text.rfind("{", 0, begin)) > 0:
         if between := _BETWEEN_MAPS.search(text, max(begin - _BETWEEN_MAX, 0), begin):

@@ -22,14 +22,14 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
 
     Attributes:
         number: The position in the file, from 0, used to find the line and column of an error.
-        process: The logical client, 0 or more.  Clients that the file names get numbers here.
+        process: The logical client, 0 or more.  A client with a name is given a number.
         type: "invoke", "ok", "fail" or "info".
         f: The name of the function, "" if the file gives none.
         value: The argument or the answer.
-        key: The object, if the file names it beside the value.
+        key: The key of the object, if the entry has a separate field for it.
         error: Why the call did not end "ok", in words; "" if the file does not say.
         time: Nanoseconds, if the file has times.
-        final: Whether this is marked as one of the last reads, made after all faults were healed.
+        final: Whether this is marked as a final read, made after all faults were healed.
     """
 
     number: int

@@ -81,12 +81,12 @@ class Form(Protocol):
 
         Args:
             entries: All entries of the file.
-            nil_is_absent: Whether a read of nil means that nothing was there.  Otherwise it tells
-                nothing, as in Knossos.
+            nil_is_absent: Whether a read of nil means that the key was absent.  Otherwise nil means
+                an unknown value, as in Knossos, and the read is left out.
         """
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        """Return the operations that a call stands for: one, or many for a drain.
+        """Return the operations for a call: usually one, but many for the ``:drain`` of a queue.
 
         Args:
             asked: The invocation.

@@ -53,6 +53,6 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
 
 
 def _with_nil(step: list[Data], written: set[tuple[int, int]]) -> list[Data]:
-    """Return a step.  A read of a 0 that no transaction wrote becomes a read of nil."""
+    """Return ``step``, changed to a read of nil if it reads a 0 that no transaction wrote."""
     f, key, value = step
     return [f, key, None] if f == "r" and value == 0 and (key, 0) not in written else step

@@ -38,8 +38,8 @@ class Jepsen:
     """A reader that converts Jepsen's maps to entries.
 
     Attributes:
-        renamed: Names of functions in the file, each with the name that it means.
-        clients: The clients that have names instead of numbers in the file, with negative numbers.
+        renamed: Maps function names in the file to the names to use instead.
+        clients: Maps the name of each client without a number to a temporary negative number.
         nemesis: The entries of the nemesis that were read so far.
     """
 
@@ -113,7 +113,7 @@ class Jepsen:
 
 
 def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
-    """Return an entry of the nemesis.  Nothing in it is an error, as no verdict depends on it."""
+    """Convert a map of the nemesis to an entry, without validation: no verdict depends on it."""
     time = entry.get("time")
     return HistoryEntry(
         number=number,

@@ -69,9 +69,9 @@ def jepsen_edn(history: History) -> Iterator[str]:
     Values are pairs ``[key value]``, as with ``jepsen.independent``.  A compare-and-set that found
     another value is a failed one in Jepsen, and so is a put for another version.  An indeterminate
     call that was never answered ends with an ``:info`` at the end, as it does when Jepsen's client
-    times out.  If there are transfers, transactions are written as a bank's reads; if there
-    are other transactions, a single read or write is written as one, too.  The sum that an
-    increment returned is left out, because Jepsen's entry has room only for the amount.
+    times out.  In a history with transfers, each transaction is written as a ``:read`` of balances.
+    In any other history with transactions, a single read, write or append becomes a ``:txn`` too.
+    The sum that an increment returned is left out: Jepsen's entry has room only for the amount.
     """
     end = _end(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}
@@ -116,7 +116,7 @@ def _of_op(op: Op, end: Nanos, *, is_bank: bool) -> Iterator[_Line]:
 def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
     """Yield an ``:assign`` before each poll that does not continue where its process has stopped.
 
-    The ``:assign`` names no log, so that a reader of the file forgets where the process was.
+    The ``:assign`` names no log, which resets the position of the process in every log.
     """
     ends: dict[ProcessId, dict[str, int]] = {}
     for op in ops:

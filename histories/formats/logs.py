@@ -74,7 +74,7 @@ class LogFile:
                 yield number, entry
 
     def place_of(self, number: int, field: str) -> Place:
-        """Return where a field of the entry with this number begins, or else the entry."""
+        """Return where ``field`` of entry ``number`` begins; if absent, where the entry begins."""
         line = next(islice(self.source.lines(), number, None))
         parts = self._pattern.fullmatch(line)
         assert parts is not None, "the line matched when the file was first read"
@@ -86,7 +86,7 @@ class LogFile:
         return re.compile((_LOGGED if self.logged else r"\s*") + _ENTRY)
 
     def _parts(self, number: int, line: str) -> re.Match[str] | None:
-        """Return the parts of an entry; ``None`` for other lines."""
+        """Match a line as an entry; ``None`` if it is to be skipped.  Raises MalformedHistory."""
         parts = self._pattern.fullmatch(line)
         if parts is None and line.strip() and not self.mixed:
             raise self.source.broken(

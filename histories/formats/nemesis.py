@@ -61,8 +61,8 @@ def faults_of(
 
     Args:
         nemesis: The entries of the nemesis, in the order of the file.
-        clients: The entries of the clients, in the order of the file.
-        times: When the clients' entries happened.  Without clients the result is empty.
+        clients: The entries of the clients, in the order of the file.  If empty, so is the result.
+        times: When the clients' entries happened.
     """
     if not clients:
         return ()

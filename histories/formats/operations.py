@@ -37,7 +37,7 @@ def assemble(
     nil_is_absent: bool = False,
     in_order: bool = True,
 ) -> Assembled:
-    """Pair the entries, and return the operations that they stand for.
+    """Pair invocations with completions, and return the resulting history.
 
     If a process calls again after an indeterminate outcome it continues as a new process, because
     the old call may still take effect.  If a call stands for several operations (a drain), each but
@@ -51,7 +51,7 @@ def assemble(
         in_order: Whether the entries are roughly in the order in which they happened.
 
     Raises:
-        Unreadable: An entry breaks the order of its process, or does not fit the form.
+        Unreadable: The entries of a process are out of order, or an entry does not fit the form.
     """
     times = times_of(entries, in_order=in_order)
     left_out = Counter[str]()
@@ -104,9 +104,9 @@ def _calls(
 
 
 def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Span]:
-    """Make a call of each completion in a file without invocations.
+    """Return one call for each completion, for a file that records no invocations.
 
-    The call began at some time after the previous one of its process had ended.  If the file has no
+    Each call is taken to begin when the previous one of its process ended.  If the file has no
     times, all calls happen at the same instant, so that only the order within each process is
     known.
     """
@@ -122,7 +122,7 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
 def _operations(
     spans: Iterable[_Span], form: Form, free: int, left_out: Counter[str]
 ) -> Iterator[Op]:
-    """Yield the operations that the calls stand for.  Processes from ``free`` on are unused."""
+    """Yield the operations for the calls in ``spans``, numbering new processes from ``free``."""
     successors: dict[int, int] = {}
     retired: set[int] = set()
     index = 0

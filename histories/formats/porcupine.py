@@ -102,7 +102,7 @@ def operations_on(page: Data, line: int) -> Iterator[Operation]:
 
 
 def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> list[HistoryEntry]:
-    """Return two entries for each operation, in the order of the calls.
+    """Return an invocation and a completion for each operation, in the order of the calls.
 
     Some programs record client 0 for every call, but a process can make only one call at a time.
     So if any calls of a client overlap, each call of that client gets its own process.
@@ -143,7 +143,7 @@ def _overlapping(operations: Sequence[Operation]) -> set[int]:
 
 
 def _fields(value: Data) -> dict[str, Data]:
-    """Return a map with uniform names: ClientId and client_id become "clientid" ..."""
+    """Return the map ``value`` with keys normalized ("Client_Id" to "clientid"); {} if no map."""
     if not isinstance(value, dict):
         return {}
     return {str(name).replace("_", "").lower(): item for name, item in value.items()}
@@ -154,7 +154,7 @@ def _first(fields: Mapping[str, Data], *names: str) -> Data:
 
 
 def _versioned(fields: Mapping[str, Data]) -> Data:
-    """Return the value among ``fields``, in a pair with its version if it has one."""
+    """Return the payload of an Input or Output: a value, [value, version] or [expected, new]."""
     if fields.get("exists") is False or fields.get("found") is False:
         return None
     value, version = _first(fields, "value", "v", "val", "arg"), fields.get("version")
@@ -173,7 +173,7 @@ def _error(outputs: Mapping[str, Data]) -> str:
 
 
 def _described(text: str, line: int) -> tuple[str, str | None, Data, Data, str]:
-    """Parse a description into function, key, argument, answer and error."""
+    """Parse a text such as ``get('x') -> '2'`` into function, key, argument, answer and error."""
     parts = _DESCRIBED.fullmatch(text.strip())
     if parts is None:
         raise Strange(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)

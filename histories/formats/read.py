@@ -49,7 +49,7 @@ class Reading:
         torn: Describes the unfinished last line of a journal, if there is one.
         times: A sentence about how the times of the file were changed; "" if they were not.
         timed: Whether the times are those of the file.  Otherwise they only give an order.
-        events: A journal's events, such as faults and deaths.  Events of operations may be omitted.
+        events: A journal's events, such as faults.  Invocations and completions may be omitted.
     """
 
     history: History
@@ -76,7 +76,7 @@ def read_history(
             file is an empty history.
         form: Says what the entries of other tools mean.  Our own journals do not need it.
         format: One of ``FORMATS``; by default the beginning of the file decides.
-        rename: Names of functions in the file, each with the name that it means.
+        rename: Maps function names in the file to the names to use instead.
         progress: Called now and then with the number of bytes read since the last call.
 
     Raises:
@@ -150,7 +150,7 @@ _BEGINNINGS: Final = tuple(
 
 
 def _journal(source: TextFile, progress: Progress) -> Reading:
-    """Read a journal of our own; a large one goes to columns without an object for each event."""
+    """Read a journal of our own; a large one is parsed straight into arrays if possible."""
     if source.is_packed():
         return _packed_journal(source, progress)
     path = source.path
@@ -186,7 +186,7 @@ def _packed_journal(source: TextFile, progress: Progress) -> Reading:
 
 
 def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
-    """Return the same error with the column of its field."""
+    """Return ``error`` with a column number added: where in its line the wrong field begins."""
     if error.line is None:
         return error
     text = next(islice(source.lines(), error.line - 1, None), "")

@@ -1,8 +1,9 @@
 """Find out when the calls of a foreign history began and ended, as far as its file shows.
 
-A file has an order and, mostly, times.  There are three cases:
+The entries of a file come in some order, and usually have timestamps.  There are three cases:
 
-1. They agree.  The times are used as they are, and calls that touch overlap.
+1. Order and times agree.  The times are used as they are; calls whose intervals touch are
+   concurrent.
 2. They disagree by up to ``SLACK_NS``, because threads write events a moment after measuring their
    times.  Then a call counts as earlier than another only if both order and times say so.
 3. They disagree by more, because lines were written when calls had ended, or by several writers.
@@ -25,7 +26,7 @@ SLACK_NS: Final = 1_000_000
 """The longest tolerated delay between an event and its being written, in nanoseconds."""
 
 YEARS_NS: Final = 10**17
-"""Later times (beyond three years) come from a wall clock, not from the start of a run."""
+"""About three years.  Larger times are taken for wall-clock times, and shifted to begin at 0."""
 
 UNTIMED: Final = "The file gives no times: events are numbered in its order, from 0."
 
@@ -106,7 +107,10 @@ def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool)
 
 
 def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
-    """Return times that never go back within a process."""
+    """Return ``times``, each raised to at least the previous time of the same process.
+
+    Raises Unreadable if a time would have to be raised by more than ``SLACK_NS``.
+    """
     last: dict[int, int] = {}
     mended: list[int] = []
     for entry, time in zip(entries, times, strict=True):
@@ -131,11 +135,12 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
 def _widened(
     entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
 ) -> list[int]:
-    """Return widened intervals: a call precedes another only if file order and times agree.
+    """Return a new time for each entry, so that calls overlap unless file order and times agree.
 
     An invocation gets the earliest time of itself and all later entries; a completion gets the
     latest time of itself and all earlier entries.  But calls of one process are never made to
-    overlap.  So the calls of a process that never pauses may not be widened at all.
+    overlap.  So the calls of a process that never pauses might not be widened at all.
+    ``own`` has the time of each entry, and ``latest`` the running maximum of ``own``.
     """
     times = list(own)
     following: dict[int, int] = {}

@@ -33,10 +33,10 @@ _NEVER: Final = Nanos(-(2**63))
 
 
 def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
-    """Return for each position the positions of the ops that it cannot be judged without.
+    """Return the dependency graph: entry ``i`` lists the positions that ``ops[i]`` depends on.
 
-    Positions past the last op stand for elements: an op that needs an element needs all ops on
-    it.
+    Entries from ``len(ops)`` on are extra nodes, one for each element or piece of text.  An op that
+    needs the element depends on its node, and the node depends on the ops on that element.
     """
     if isinstance(model, OwnedMutex) and (type(model) is OwnedMutex or _all_alternate(ops)):
         return _by_tenure(ops)
@@ -108,9 +108,9 @@ def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
 
 
 def _by_tenure(ops: Sequence[Op]) -> list[list[int]]:
-    """Pair the acquisitions and releases of each owner, if they alternate.
+    """Return the dependencies for a lock: an acquisition and its release depend on each other.
 
-    Otherwise all operations of the owner belong together.
+    If an owner's acquisitions and releases do not alternate, all its ops depend on each other.
     """
     needed: list[list[int]] = [[] for _ in ops]
     for mine in _by_owner(ops):
@@ -234,7 +234,7 @@ class Sources:
         return serving
 
     def _latest_effect(self, op: Op) -> Nanos:
-        """Return when ``op`` must have taken effect at the latest, if it is to matter to anyone."""
+        """Return the latest time at which ``op`` can take effect and still affect an answer."""
         if op.completed != FOREVER:
             return op.completed
         return self._needed_until.get(self._model.installs(op.call, None), _NEVER)

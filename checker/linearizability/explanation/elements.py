@@ -23,7 +23,7 @@ REPEATED: Final = "Duplicate element"
 def tell_of_elements(
     ops: Sequence[Op], evidence: Sequence[Op], model: ElementModel, clock: Clock
 ) -> Told | None:
-    """Explain what is wrong with one element alone, or return None.
+    """Explain a violation that involves only one element, such as a lost one, or return None.
 
     Args:
         ops: All ops of the object, used to look up who added an element.
@@ -140,7 +140,7 @@ class _Tale:
 
 
 def _is_seen(op: Op, token: Hashable) -> bool:
-    """Return whether the answer names the element: a call may rely on what it does not see."""
+    """Return whether ``token`` stands for an element that the answer of ``op`` shows as present."""
     answers = op.outcome.values if isinstance(op.outcome, Ok) else ()
     assert isinstance(token, tuple | str), "tokens are tuples, or one word"
     if isinstance(token, str):

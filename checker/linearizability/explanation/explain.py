@@ -82,8 +82,8 @@ def explain(
         stuck: Where its search got stuck, if it was searched.
         model: Its sequential specification.
         budget: Bounds each search that the explanation needs, not their sum.
-        within: A closed part (see ``dependencies``) without linearization, if one is known.
-        core: The few operations of that part that contradict each other.
+        within: A subset of the ops that already proves the violation, if one is known.
+        core: The few operations of ``within`` that contradict each other.
     """
     if told := tell_of_missing(core, clock_for(core)):
         return _anomaly(key, told, core, core[0])
@@ -170,7 +170,7 @@ def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
 
 
 def _last_answer(evidence: Sequence[Op]) -> Stuck:
-    """Take the last answer as the culprit, for when no search has identified one."""
+    """Return a ``Stuck`` that blames the op answered last, for when no search found a culprit."""
     answered = [op for op in evidence if isinstance(op.outcome, Ok)]
     last = max(answered, key=lambda op: (op.completed, op.index))
     return Stuck(op=last, explained=len(answered) - 1, dead_ends=())
@@ -179,7 +179,7 @@ def _last_answer(evidence: Sequence[Op]) -> Stuck:
 def _first_stuck(
     ops: Sequence[Op], model: Model[State], budget: Budget, most: int | None = None
 ) -> Stuck | None:
-    """Return the first completion that nothing explains, if the search finds it within the budget.
+    """Search ``ops`` for the first impossible answer; return None if none is found in the budget.
 
     The search explores at most ``most`` configurations; by default the number grows with the ops.
     """
@@ -231,9 +231,9 @@ def _briefly(op: Op) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Story:
-    """The ops of one key, the evidence among them, and where the evidence gets stuck.
+    """The ops of one key, the evidence among them, and the impossible answer in it (``stuck``).
 
-    ``is_stretch`` says that the evidence gets stuck from every initial state.
+    ``is_stretch`` says that the evidence has no linearization from any initial state.
     """
 
     ops: Sequence[Op]
@@ -260,11 +260,11 @@ class _Story:
         return self._of_core(model) or self._impossible(self.fallback(model))
 
     def _impossible(self, sentence: str) -> Told:
-        """Return an explanation whose headline only names the answer."""
+        """Return ``sentence`` as an explanation with the generic headline "Impossible answer"."""
         return Told(sentence, "Impossible answer", Acts(self.clock).did(self.stuck.op))
 
     def _of_core(self, model: Model[State]) -> Told | None:
-        """Return what the near-linear algorithm for the model says is wrong, if there is one."""
+        """Explain the clash that a near-linear algorithm finds in the evidence, or return None."""
         identified = known_as(model)
         if identified is None or isinstance(model, CasRegister):
             return None

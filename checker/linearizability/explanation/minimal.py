@@ -33,7 +33,7 @@ _WORK_IN_PYTHON_MAX: Final = 100_000
 
 @dataclass(frozen=True, slots=True)
 class Reduced:
-    """A closed part without linearization.
+    """Operations that have no linearization, and include all their ``dependencies``.
 
     ``is_minimal`` says that no single operation can be left out, except together with those that
     cannot be judged without it.  If it is false, reducing the part further took too long.
@@ -76,7 +76,9 @@ def minimal_part(
 def minimal_stretch(
     stretch: Stretch, whole: Sequence[Op], model: Model[State], budget: Budget
 ) -> tuple[Reduced, Stuck | None]:
-    """Reduce a stretch to a minimal part without linearization; also return where it gets stuck.
+    """Reduce ``stretch`` to minimal evidence; also return where a search of that gets stuck.
+
+    A stretch is an excerpt of ``whole`` that has no linearization from any initial value.
 
     Every operation is kept with the operations of the stretch that may have installed the value it
     found.  So in the reduced part, as in the whole stretch, that value comes either from one of
@@ -92,7 +94,7 @@ def minimal_stretch(
 
 
 class _StretchOracle:
-    """The ``Oracle`` of a stretch."""
+    """Decides which parts of a ``Stretch`` have no linearization from any initial value."""
 
     def __init__(self, stretch: Stretch, budget: Budget) -> None:
         self._stretch = stretch
@@ -122,7 +124,7 @@ def _reduced(
 
 
 def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
-    """Return what was known at the moment ``until``: answers that came later count as unknown.
+    """Return the ops invoked by ``until``, with those answered later made indeterminate.
 
     If the whole history is linearizable, so is this prefix.  So if the prefix is not, no later call
     need be shown.  (The converse does not hold: a later answer may be what rules out every order.)
@@ -231,9 +233,10 @@ class Reduction:
         self._sources = sources
 
     def window(self, stuck: Stuck) -> list[Op] | None:
-        """Return a closed part around the stuck op that has no linearization, or None.
+        """Return ops near ``stuck.op``, with their dependencies, that have no linearization.
 
         Start with the last few ops invoked before it completed, and double their number as needed.
+        Return None if no such ops are found within the budget.
         """
         before = [at for at, op in enumerate(self._ops) if op.invoked <= stuck.op.completed]
         size = _WINDOW_AT_FIRST
@@ -247,7 +250,10 @@ class Reduction:
         return None
 
     def _recent(self, before: Sequence[int], size: int) -> list[int]:
-        """Return the last ``size`` positions, and those of ops still open when these began."""
+        """Return the last ``size`` positions of ``before``, and earlier ones that overlap in time.
+
+        Earlier ops that never completed are left out.
+        """
         latest = before[-size:]
         began = self._ops[latest[0]].invoked
         return [
@@ -277,7 +283,7 @@ class Reduction:
         return Reduced(tuple(self._ops[at] for at in sorted(kept)), is_minimal)
 
     def _vital(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
-        """Return ops that need not be tried, as none of them can be left out.
+        """Return the positions of ops that ``halved`` need not try to leave out.
 
         Leaving one of them out would also remove the op that most others depend on, and without
         that op the rest proves nothing.
@@ -288,7 +294,7 @@ class Reduction:
         return self._closure([hub], self._sources)
 
     def _closure(self, positions: Iterable[int], leads_to: Sequence[Sequence[int]]) -> set[int]:
-        """Return these positions and all that they lead to, directly or not."""
+        """Return the positions of ops reachable from ``positions`` in the graph ``leads_to``."""
         reached: set[int] = set()
         work = list(positions)
         while work:

@@ -1,4 +1,4 @@
-"""Describe single operations in parts of sentences."""
+"""Build the phrases with which explanations describe single operations."""
 
 from __future__ import annotations
 

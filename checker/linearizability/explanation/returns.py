@@ -33,12 +33,12 @@ _SOURCES_MAX: Final = 4
 def tell_of_returns(
     evidence: Sequence[Op], accused: Op, model: ValueModel, acts: Acts, budget: Budget
 ) -> str | None:
-    """Explain in a sentence why what ``accused`` saw cannot have come back, or return None.
+    """Explain that the value ``accused`` saw was overwritten and cannot have been restored.
 
-    This works if every source of that value can be ruled out by itself.
+    Return None unless each op that may have restored the value can be ruled out separately.
 
     Args:
-        evidence: Closed (see ``dependencies``), and without linearization.
+        evidence: Ops that have no linearization, and include all their ``dependencies``.
         model: Tells which values operations install and find.
         acts: Describes operations.
         budget: Applies to each search of the evidence; there is one search per source.
@@ -110,7 +110,7 @@ class _Return:
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 
     def _reason(self, source: Op, other: Op) -> str | None:
-        """Return why ``source`` cannot have taken effect after ``other``."""
+        """Return why ``source`` cannot have taken effect after ``other``, or None if unproven."""
         late = changed(
             source,
             invoked=max(source.invoked, other.invoked),
@@ -138,7 +138,7 @@ class _Return:
 
 
 def _certain(op: Op) -> Ok:
-    """Return the answer that the op has if it did install the value."""
+    """Return the outcome that a write or compare-and-set has if it installed its value."""
     if isinstance(op.outcome, Ok):
         return op.outcome
     return Ok((op.call.expected,)) if isinstance(op.call, CompareAndSet) else Ok()

@@ -16,8 +16,9 @@ def tell_of_texts(
 ) -> tuple[Told, list[Op]] | None:
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
-    A text begins with the value of the last write, and contains all that was appended since.  So
-    it must show any change that came after all writes that it may begin with, and before the read.
+    A text begins with the value of the last write, and contains all that was appended since.
+    Consider the writes whose value is a prefix of the text read.  The read is stale if it misses a
+    write or append that began after all of them had ended, and ended before the read began.
 
     Args:
         ops: All ops of the object, used to look up these writes.

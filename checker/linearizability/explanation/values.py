@@ -82,10 +82,10 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
 
 @dataclass(frozen=True, slots=True)
 class _Tale:
-    """The explanations that are tried one after the other.
+    """The kinds of explanation that ``tell_of_values`` tries until one applies.
 
-    Each method returns what is wrong with what ``op`` saw, or None if something else is wrong.
-    ``changes`` are the ops of the evidence that certainly found one value and left another.
+    Each method explains why ``op`` cannot have seen its value, or returns None if it does not
+    apply. ``changes`` are the ops of the evidence that certainly found one value and left another.
     """
 
     evidence: Sequence[Op]
@@ -153,7 +153,10 @@ class _Tale:
         return None
 
     def replaced(self, op: Op) -> Told | None:
-        """Explain that an earlier change must have replaced the only write ``op`` can have seen."""
+        """Explain a stale read: a compare-and-set had already replaced the value ``op`` saw.
+
+        This applies only if both must have got that value from the same write.
+        """
         for other in self.changes:
             if (
                 precedes(other, op)
@@ -275,7 +278,7 @@ class _Facts:
         return [each for each in self._installers.get(self.seen(op), []) if each is not op]
 
     def serving(self, op: Op) -> list[Op]:
-        """Return the installers whose value ``op`` may have found.
+        """Return the ops that installed what ``op`` saw, and whose timing allows it to see them.
 
         If there are none, the result may be an overwritten or failed installer: see ``Sources.of``.
         """
@@ -299,7 +302,10 @@ class _Facts:
         return installed is not None and installed not in self._seen_first
 
     def sources_over(self, op: Op) -> Nanos:
-        """Return a lower bound on the invocation of any ``other`` that satisfies ``all_before``."""
+        """Return a cutoff time for the search for an op that overwrote the value ``op`` saw.
+
+        ``all_before(op, other)`` is false if ``other`` began earlier, and need not be called.
+        """
         sources = self._sources_in_time(op)
         if len(sources) + self.is_initial(op) == 1:
             return Nanos(0)
@@ -308,8 +314,9 @@ class _Facts:
     def all_before(self, op: Op, other: Op) -> bool:
         """Return whether what ``op`` saw was installed before ``other`` began, and never after.
 
-        A source came before if it had completed, or if it is the only one and its value had been
-        seen by then.  Sources that began after ``op`` had ended do not count.
+        An op that installed the value came before ``other`` if it had completed by then, or if it
+        is the only such op and the value had already been seen.  Ops that began after ``op`` had
+        ended do not count.
         """
         sources = self._sources_in_time(op)
         if all(precedes(each, other) for each in sources):

@@ -22,7 +22,7 @@ _START: Final = Nanos(-1)
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """A stretch of time in which certain values were there, one after the other.
+    """A stretch of time in which the register held ``values``, one after the other.
 
     Attributes:
         values: The values, in the order of the evidence.
@@ -47,7 +47,7 @@ class Zone:
 def conflict(
     ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel
 ) -> tuple[Zone, Zone] | None:
-    """Return two zones of the evidence of which neither can come first, or None.
+    """Return two zones of the evidence that would each have to precede the other, or None.
 
     The first zone has a positive length: ``begun_by < not_ended_at``.
 

@@ -1,11 +1,12 @@
-"""Run near-linear algorithms: the rows that they read, and the answers that they give.
+"""Run a near-linear algorithm, and define its input (``Rows``) and its proof (``Clash``).
 
 An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
-A history says more, since the operations of one process follow one another even where they touch
-in time. ``judge`` therefore runs the algorithm twice if a process has such operations. The original
-times constrain the order too little, so a violation found with them is certain. The times from
-``ties.spread``, which moves touching operations apart, constrain the order too much, so a
-linearization found with them is certain. Anything else stays undecided.
+A history says more, since the operations of one process follow one another even where they *touch*:
+one begins at the very moment at which the other ends. ``judge`` therefore runs the algorithm twice
+if a process has such operations. The original times constrain the order too little, so a violation
+found with them is certain. The times from ``ties.spread``, which moves touching operations apart,
+constrain the order too much, so a linearization found with them is certain. Anything else stays
+undecided.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ class Rows:
 
     @classmethod
     def of(cls, columns: Columns) -> Rows:
-        """Sort columns by key and invocation.
+        """Return the operations of ``columns``, sorted by key and then by invocation time.
 
         Cost: O(n) if they have one key and are sorted already, else O(n log n).
         """
@@ -146,7 +147,7 @@ _PER_ROW: Final = (
 )
 
 Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[Clash]]]
-"""Return one answer for each key; the answers name rows by their position in the argument."""
+"""A function that returns one answer per key; answers refer to rows by position in its ``Rows``."""
 
 
 def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
@@ -175,7 +176,7 @@ def clash_of(evidence: set[int], core: Sequence[int], hint: str) -> Clash:
 
 
 def each_once(numbers: Int64s) -> Int64s:
-    """Return the distinct numbers, ascending; counting them is faster than sorting."""
+    """Return the distinct ``numbers``, ascending, like ``np.unique``; none may be negative."""
     return np.flatnonzero(np.bincount(numbers))
 
 

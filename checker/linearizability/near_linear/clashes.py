@@ -26,9 +26,9 @@ _WITHIN: Final = "another value was written while this one must have been there"
 
 
 def clash(rows: Rows, key: int, first: int) -> Clash | None:
-    """Return a violation of one of these kinds on a key, or None if there is none.
+    """Return one of the module's three kinds of violation on ``key``, or None if none is found.
 
-    ``first`` is the number of the initial value. Cost: O(n log n).
+    ``first`` is the index of the initial value in ``rows.values``, or negative. Cost: O(n log n).
     """
     low, high = rows.span(key)
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
@@ -68,7 +68,11 @@ def _within(
     maker: Int64s,
     seers: Int64s,
 ) -> Clash | None:
-    """Find a write that lies within the stretch during which another value must be there."""
+    """Return a clash if a write ran entirely while the register must have held another value.
+
+    ``maker`` maps a value to its only write. ``seers`` are the rows that saw such values, in order
+    of completion. Rows are counted from ``low``.
+    """
     answered = np.flatnonzero((kind == _WRITE) & (outcome == OK))
     seen, at = np.unique(sees[seers], return_index=True)
     if not seen.size or not answered.size:

@@ -193,10 +193,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):  # type: ignore[no-untyped-def]
-    """Fill in the role of each row.
+    """Fill ``role`` with the role of each row: ``_SEEN``, ``_TOLD`` and so on.
 
-    Return a code, and the common amount of the increments that return no sum: 0 if there are none,
-    -1 if the amounts differ.
+    Return ``_FINE`` or the code of a problem, and the common amount of the increments that return
+    no sum: 0 if there are none, -1 if the amounts differ.
     """
     unit = 0
     for at in range(low, high):
@@ -231,7 +231,7 @@ def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):
 def _decide_key(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, amount, total, initial, unit, named, level
 ):
-    """Decide one key: return a result code, and store each row's rank in the order in ``level``.
+    """Decide one key: return a result code, and fill ``level`` with ranks in a linearization.
 
     Operations that saw the p-th sum are at level ``2 p``, increments from there to the next sum at
     ``2 p + 1``.
@@ -299,7 +299,10 @@ def _in_time(sums, earliest, latest, invoked, completed, named):  # type: ignore
 def _fill(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, unit, sums, link, earliest, latest, named, level
 ):
-    """Fill each gap with as many increments as it needs, from those that return no sum."""
+    """Assign the increments that returned no sum to the gaps between consecutive ``sums``.
+
+    Record the assignment in ``level``. Return ``_FINE``, or the code for why none was found.
+    """
     gaps = sums.size
     # Per gap, the last invocation among all that comes before, and the first completion among all
     # that comes after. An increment fits in if it ended no earlier than that invocation and began

@@ -26,7 +26,7 @@ from hearsay.histories.op import FOREVER
 
 PUT, TAKE, PUT_FROM, PUT_BY, TAKE_FROM, TAKE_BY = range(6)
 """Rows of ``items``: the operation that put the item in and the one that took it (-1 for none),
-then the earliest and latest moment of either.
+then the earliest and latest moment at which the put can have taken effect, and likewise the take.
 
 An item is taken after it was put in. So the latest moment of the put is no later than that of the
 take, and the earliest moment of the take is no earlier than that of the put. An item certainly is
@@ -65,7 +65,7 @@ def pair(  # type: ignore[no-untyped-def]
     value; they must be filled with -1, and are reset to -1 afterwards.
 
     Returns:
-        A code for what was found, and the numbers of items, of empties and of unsure takes.
+        A result code, and the numbers of entries filled in ``items``, ``empties`` and ``unsure``.
     """
     code, many, empty, jokers = FINE, 0, 0, 0
     for at in range(low, high):
@@ -121,7 +121,7 @@ def pair(  # type: ignore[no-untyped-def]
 
 @jit
 def stretches(items, many, bounds):  # type: ignore[no-untyped-def]
-    """Fill ``bounds`` with the stretches of time in which some item has to be there.
+    """Fill ``bounds`` with the intervals of time in which the container cannot be empty.
 
     ``bounds[0]`` holds their beginnings and ``bounds[1]`` their ends, both exclusive. They are
     ascending and disjoint. Return how many there are.
@@ -192,7 +192,7 @@ def answer_of(
 
     Args:
         code: The code that the kernel returned.
-        core: The rows that it named, -1 for none.
+        core: The rows that contradict each other, padded with -1.
         hints: A sentence for each code that only this type of container has.
         violation: Builds the answer for such a code from its core.
         witness: Computes the linearization if there is one.

@@ -30,8 +30,8 @@ from hearsay.histories.values import identity
 
 UNSEEN: Final = -1
 ODD: Final = -2
-"""Special places: UNSEEN for the append of an element that no read shows, ODD for a read that is
-not a prefix of the longest."""
+"""Markers in the result of ``places``: UNSEEN for the append of an element that no read shows, ODD
+for a read that is not a prefix of the longest."""
 
 _CALLS: Final = ("append", "read")
 _APPEND, _READ = range(2)
@@ -68,9 +68,9 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def places(rows: Rows) -> Int64s:
-    """Return where each row stands in the longest list of its key, shape (n,).
+    """Return each row's place in the longest list that was read from its key, shape (n,).
 
-    That is the position of its element, from 0, for an append, and the length for a read. It is
+    The place of an append is the index of its element; that of a read is the length read. It is
     ``UNSEEN`` for an append that no read shows and for an indeterminate read, and ``ODD`` for a
     read that is not a prefix of the longest.
 
@@ -127,7 +127,7 @@ class Numbers:
 
 
 def is_plain(kinds: set[type]) -> bool:
-    """Return whether equal values of these types are always the same (unlike 1 == True == 1.0)."""
+    """Return whether ``==`` never confuses values of these types, as it does 1, True and 1.0."""
     return len(kinds & {bool, int, float}) <= 1
 
 
@@ -160,10 +160,10 @@ def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> 
 
 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Collect the evidence for a violation.
+    """Return the clash for the violation ``code``, in which the rows ``core`` conflict.
 
-    That is its core, a read that shows where the elements stand, and all appends of these
-    elements.
+    The evidence also includes a read that shows the order of their elements, and the appends of all
+    elements returned by any read in the evidence.
     """
     named = [at for at in core if at >= 0]
     low, high = rows.span(key)

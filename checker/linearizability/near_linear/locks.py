@@ -46,7 +46,7 @@ _HINTS: Final = {
 
 
 class Lock(Enum):
-    """The kind of a lock; kernels are given the value."""
+    """The kind of a lock. Kernels receive its integer ``value`` as their argument ``lock``."""
 
     PERMITS = 0
     """There are a number of permits, of which an owner may hold several."""
@@ -115,7 +115,7 @@ def _answer(rows: Rows, key: int, moment: Int64s, code: int, core: list[int]) ->
 
 
 def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clash:
-    """Collect the evidence for a violation at row ``at``: the ``_session`` of each owner in it."""
+    """Return the clash at row ``at``; its evidence is the ``_session`` of each owner involved."""
     if code == _UNHELD:
         mine = [other for other in _session(rows, key, at) if other <= at]
         return clash_of(set(mine), [at], _HINTS[code])
@@ -200,7 +200,10 @@ def _owners(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, process, owner, wanted, lock,
     latest, held, named, moment, change,
 ):  # fmt: skip
-    """Fill in when each call takes effect, and by how much it changes the permits held."""
+    """Fill in when each call takes effect (``moment``) and its ``change`` to the permits held.
+
+    Return ``_FINE``, ``_UNHELD`` for a release of permits not held, or a code in ``_REASONS``.
+    """
     for at in range(low, high):
         moment[at] = _NEVER
         if outcome[at] == FAILED:
@@ -239,7 +242,7 @@ def _owners(  # type: ignore[no-untyped-def]
 
 @jit
 def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
-    """Check that there are enough permits at each moment, and that tokens grow."""
+    """Return ``_FINE`` if at most ``permits`` are ever held at once and fencing tokens grow."""
     order = np.empty(high - low, dtype=np.int64)
     many = 0
     # The sort is stable, so releases come first among what happens at one moment.

@@ -7,8 +7,8 @@ Example: 1 is put in during [0, 1] and 2 during [2, 3]; 2 is taken in [4, 9] and
 to be there until time 6, so 2 is taken at 6. Had its take ended at time 5, there would be no such
 moment.
 
-Source of the bound: Lee & Mathur, "Efficient decrease-and-conquer linearizability monitoring"
-(OOPSLA 2025). The criterion is derived in ``decide_keys``.
+Source of the O(n log n) bound: Lee & Mathur, "Efficient decrease-and-conquer linearizability
+monitoring" (OOPSLA 2025). The criterion is derived in ``decide_keys``.
 """
 
 from __future__ import annotations
@@ -57,8 +57,8 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its priority queue are linearizable.
 
     Items must be all integers or all text, and each item that came out must have gone in only once.
-    There may be takes that found nothing and indeterminate puts, but indeterminate takes only if
-    they need not have happened.
+    There may be takes that found nothing and indeterminate puts, but indeterminate takes are
+    assumed to have taken nothing. If no linearization fits that assumption, the key is undecided.
 
     Correctness: Go through the items, the smallest first. Each has to be there at least strictly
     between the latest moment of its put and the earliest moment of its take. Taking it needs a
@@ -85,7 +85,7 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def _ranks(rows: Rows) -> Int64s | None:
-    """Return the position of each value among all items, or None if these have no order."""
+    """Return each value's rank among the sorted items; None unless all are int or all are str."""
     named = each_once(rows.argument[rows.argument >= 0])
     values = [rows.values[number] for number in named.tolist()]
     kinds = {type(value) for value in values}
@@ -171,7 +171,9 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
-    """Fill in when each item can first be taken; return an item that never can, or -1.
+    """Fill ``moments`` with the earliest time at which each item can be taken.
+
+    Return the first item whose take is blocked throughout by smaller items, or -1 if there is none.
 
     ``order`` lists the items by priority. The only moments that matter are the bounds of the
     intervals in which items have to be there.

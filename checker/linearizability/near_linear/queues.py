@@ -61,14 +61,14 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     together with takes that found nothing they may leave the key undecided.
 
     Correctness: A queue orders items in the same way by their puts and by their takes, so one item
-    precedes another if its put or its take does. Either of the two is an interval order: given a <
-    b and c < d, also a < d or c < b. That shortens any cycle to one of two items, so an order
-    exists unless some item went in before another and came out after it. Takes that found nothing
-    need a moment at which no item has to be there. Such a moment divides the items into those that
-    are gone and those to come, and no precedence runs backward over it. If an item was never seen
-    to leave, but one behind it was, an indeterminate take must have taken it, invoked before the
-    first take of an item behind it had ended. The items with the earliest such deadlines get the
-    earliest of these takes.
+    precedes another if its put or its take does. Each of these two relations is an interval order:
+    given a < b and c < d, also a < d or c < b. That shortens any cycle to one of two items, so an
+    order exists unless some item went in before another and came out after it. Takes that found
+    nothing need a moment at which no item has to be there. Such a moment divides the items into
+    those that are gone and those to come, and no precedence runs backward over it. If an item was
+    never seen to leave, but one behind it was, an indeterminate take must have taken it, invoked
+    before the first take of an item behind it had ended. The items with the earliest such deadlines
+    get the earliest of these takes.
 
     Cost: O(n log n).
     """
@@ -121,7 +121,7 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
 
 
 def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], list[int]]:
-    """Find the items that must have left although no answer shows it.
+    """Find the items that must have left the queue although no answered take returned them.
 
     ``found_nothing``, shape (2, m), has the invocations and completions of takes that found
     nothing. Return three lists, sorted by deadline: the items, the deadline by which each must have
@@ -150,9 +150,10 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
 
 
 def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Assign the indeterminate takes to the items that must have left, the most urgent first.
+    """Assign the indeterminate takes to items that must have left, earliest deadline first.
 
-    Return what ``pair_part`` does; the last list has the indeterminate takes that took nothing.
+    Return the items with these takes filled in, the takes that found nothing, and the indeterminate
+    takes that are left over.
     """
     items, empties, unsure = pair_part(rows, key)
     found_nothing = np.stack((rows.invoked[empties], rows.completed[empties]))
@@ -164,7 +165,10 @@ def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
 
 
 def _is_explained(rows: Rows, key: int) -> bool:
-    """Return whether the assignment of ``_supposed`` explains all answers; if not, another may."""
+    """Return whether the guess of ``_supposed`` about indeterminate takes explains all answers.
+
+    False does not prove a violation, since another guess may explain them.
+    """
     items, empties, unsure = _supposed(rows, key)
     many, named = items.shape[1], np.empty(4, dtype=np.int64)
     times = (rows.invoked, rows.completed)
@@ -252,9 +256,10 @@ def _overtaken(items, many, named):  # type: ignore[no-untyped-def]
 
 @jit
 def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[no-untyped-def]
-    """Check that there is an indeterminate take for each item that should have left.
+    """Check that indeterminate takes can account for all items that were skipped.
 
-    Return a code, and the number of such items.
+    An item was skipped if nobody was seen to take it, but an item behind it was taken. Return
+    ``FINE`` or ``UNTAKEN``, and the number of skipped items.
     """
     # ``earliest[i]`` is the item whose take ended first, among the items from i on.
     earliest = np.empty(many + 1, dtype=np.int64)
@@ -333,7 +338,10 @@ def _line_up(items):  # type: ignore[no-untyped-def]
 
 @jit
 def _settle(order, segment, moments, items, puts, takes):  # type: ignore[no-untyped-def]
-    """Fill in the earliest moments at which items can go in and come out in this order."""
+    """Fill ``puts`` and ``takes`` with the earliest times that keep the items in ``order``.
+
+    The queue must be empty at the sorted ``moments``; ``segment[item]`` of them precede the put.
+    """
     put, take = START, START
     for at in range(order.size):
         item = order[at]

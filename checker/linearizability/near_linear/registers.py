@@ -122,10 +122,10 @@ def _answer(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Ans
 
 
 def _violation(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Clash:
-    """Collect the evidence for a violation.
+    """Return the clash for the violation ``code``, in which the rows ``core`` conflict.
 
-    That is its core, whatever installed the values that were seen, and the operations that show
-    that an indeterminate one happened.
+    The evidence also includes the operations that installed the values seen, and for each
+    indeterminate operation those that saw its value and so prove that it happened.
     """
     low, high = rows.span(key)
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
@@ -212,7 +212,7 @@ def _index(  # type: ignore[no-untyped-def]
     """Note for each value which operations installed, replaced and saw it, in ``scratch``.
 
     Return ``_FINE`` if each value that was seen was installed exactly once, and replaced by at most
-    one compare-and-set.
+    one compare-and-set. Otherwise return another code, with any offending rows in ``named``.
     """
     seen, maker, makers = scratch[_SEEN], scratch[_MAKER], scratch[_MAKERS]
     claim, earliest, latest = scratch[_CLAIM], scratch[_EARLIEST], scratch[_LATEST]
@@ -280,14 +280,14 @@ def _walk(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, expected, first,
     scratch, zones, named,
 ):  # fmt: skip
-    """Check the order within each chain of values; note its zone at its last invoked row.
+    """Compute the zone of each chain; return ``_FINE`` unless a chain is impossible by itself.
 
     A chain is a write (or the initial value), the compare-and-sets that build on it, and the reads
-    of their values. Each row has a column in ``zones``. At the last row of a chain, ``zones[0]`` is
-    the row completed first (-1 for the chain of the initial value, -2 where no chain ends),
-    ``zones[1]`` the beginning of the zone, and ``zones[2]`` the write that the chain begins with
-    (-1 for the initial value). At a row that installed a value, ``zones[3]`` is the first write of
-    its chain and ``zones[4]`` its position there.
+    of their values. Each row has a column in ``zones``. At the row of a chain that was invoked
+    last, ``zones[0]`` is the row completed first (-1 for the chain of the initial value, -2 where
+    no chain ends), ``zones[1]`` the beginning of the zone, and ``zones[2]`` the write that the
+    chain begins with (-1 for the initial value). At a row that installed a value, ``zones[3]`` is
+    the first write of its chain and ``zones[4]`` its position there.
     """
     seen, claim = scratch[_SEEN], scratch[_CLAIM]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]

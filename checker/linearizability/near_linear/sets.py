@@ -33,7 +33,8 @@ from hearsay.histories.op import FOREVER
 
 UNSEEN: Final = -1
 ODD: Final = -2
-"""Special places: UNSEEN for an addition that no read shows, ODD for a read that fits no chain."""
+"""Markers in the result of ``places``: UNSEEN for an addition that no read shows, ODD for a read
+that is malformed or lacks an element of another read that is no larger."""
 
 _CALLS: Final = ("add", "read", "remove", "contains")
 _ADD, _READ, _REMOVE, _CONTAINS = range(4)
@@ -79,16 +80,12 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def places(rows: Rows) -> tuple[Int64s, Int64s]:
-    """Return where each row stands among the sets that were read from its key.
+    """Sort the distinct sets read from each key by size, and locate each row in that order.
 
-    The algorithm needs to know no more about the sets that were read.
-
-    Returns:
-        Shape (n,): for a read the position of its set among those read, by size, counted from 0,
-        or ``ODD`` if it does not contain those before or names an element twice; for an addition
-        the position of the first set with its element, or ``UNSEEN``; for other operations
-        ``UNSEEN``.
-        Shape (n,): for a read how many of its elements the set before does not have.
+    Return ``place`` and ``fresh``, both of shape (n,). For a read, ``place`` is the position of its
+    set, from 0, or ``ODD`` if the set does not contain the previous one or has a duplicate. For an
+    addition, it is the position of the first set with its element. Otherwise it is ``UNSEEN``.
+    ``fresh`` says for each read how many of its elements the previous set lacks.
     """
     place, fresh = np.full((2, rows.row.size), UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -139,7 +136,7 @@ def _chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
 
 
 def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
-    """Return the elements of a set that was read, paired with their types unless these are plain.
+    """Return the elements of a set that was read, as (type, element) pairs unless ``plain``.
 
     Return None if the answer is not a set, or names an element twice.
     """
@@ -187,10 +184,10 @@ def _answer(
 
 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Collect the evidence for a violation.
+    """Return the clash for the violation ``code``, in which the rows ``core`` conflict.
 
-    That is its core, reads that show in what order elements were added, and all additions of
-    elements in these reads.
+    The evidence also includes reads that show in what order elements were added, and all additions
+    of elements in these reads.
     """
     low, high = rows.span(key)
     kind = rows.kinds(*_CALLS)
@@ -276,10 +273,10 @@ def _grown(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, place, fresh,
     by_value, named, moment, step,
 ):  # fmt: skip
-    """Judge a set that was read whole and from which nothing was removed.
+    """Return the result code for a set that was read whole and from which nothing was removed.
 
-    Fill in the earliest possible moment of each operation, and in ``step`` its rank among those at
-    the same moment, -1 if it did not happen.
+    Fill ``moment`` with the earliest time at which each operation can take effect, and ``step``
+    with its rank among the operations at that time, or -1 if it did not happen.
     """
     level = np.empty(high - low, dtype=np.int64)
     code, sets = _sort_out(
@@ -382,9 +379,10 @@ def _sort_out(  # type: ignore[no-untyped-def]
 def _one_by_one(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, by_value, named, moment, step
 ):
-    """Judge each element by itself; one that was seen must be added and removed at most once.
+    """Return the result code for a set that was never read whole, judging each element by itself.
 
-    Fill in ``moment`` and ``step`` as ``_grown`` does.
+    The code is ``_AMBIGUOUS`` if any element may have been added twice. Sorting the rows by the
+    ``moment`` and ``step`` filled in here gives a linearization; step -1 means "left out".
     """
     code = _sum_up(low, high, kind, outcome, completed, argument, truth, by_value, named, step)
     if code != _FINE:
@@ -436,9 +434,10 @@ def _one_by_one(  # type: ignore[no-untyped-def]
 def _sum_up(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, completed, argument, truth, by_value, named, step
 ):
-    """Note for each element which operations added and removed it, or may have removed it.
+    """Record in ``by_value`` which operations added, removed or may have removed each element.
 
-    Also note the operations that show since when, and until when, it was there.
+    Also record the first to complete and the last to begin among the operations that prove it was
+    in the set. Return ``_FINE``, ``_AMBIGUOUS``, ``_PHANTOM`` or ``_TWICE``.
     """
     adder, remover, maybe, added_by, there_until, adders = by_value
     for at in range(low, high):

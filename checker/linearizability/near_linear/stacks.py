@@ -71,8 +71,8 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its stack are linearizable.
 
     The algorithm covers histories in which each item that came out went in once. There may be
-    takes that found nothing and indeterminate puts, but indeterminate takes only if they need not
-    have happened.
+    takes that found nothing and indeterminate puts, but indeterminate takes are assumed to have
+    taken nothing. If no linearization fits that assumption, the key is undecided.
 
     Correctness: An item that need not be there at any moment can go in and come out at once,
     whatever else the stack holds. Each of the others has to be there during an interval. At a
@@ -187,7 +187,7 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _held(items, many):  # type: ignore[no-untyped-def]
-    """Return the items that have to be there at some moment, ordered by PUT_BY."""
+    """Return the items that must be on the stack at some moment, ordered by PUT_BY."""
     order = ascending(items[PUT_BY, :many])
     mine = np.empty((6, many), dtype=np.int64)
     count = 0

@@ -30,13 +30,13 @@ _NOBODY: Final = "no writes and appends produce the text that was read"
 _APART: Final = "a text that was appended once follows two different texts"
 
 _TWICE: Final = -1
-"""Stands for a row if several operations wrote, or appended, the same text."""
+"""Used in place of a row number for a text that is empty, or was written or appended twice."""
 
 
 class _Made(NamedTuple):
     """The origin of a text: ``row`` wrote it, or appended to the text ``before``.
 
-    ``reader`` is a read that shows it.
+    ``reader`` is the row of a read whose answer begins with this text.
     """
 
     row: int
@@ -52,8 +52,8 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 
     Correctness: An append whose result was read was made to one text, which the read shows. So it
     did what a compare-and-set of that text does, as in ``registers.decide_keys``. An append that
-    nobody saw was the last one to its text, right before the next write or never: nobody read what
-    it left.
+    nobody saw either never happened, or no read came between it and the next write. So it acts like
+    a write of a value that nobody read.
 
     Cost: O(n log n), and the length of all distinct texts that were read.
     """
@@ -142,7 +142,7 @@ class _Key:
         return _AMBIGUOUS if text == self._initial and is_written else None
 
     def _behind(self, text: str) -> set[int]:
-        """Return the operations that made a text, as far as they are known."""
+        """Return the rows of the write and appends that produced ``text``, as far as known."""
         rows = set()
         while text in self._made:
             made = self._made[text]
@@ -153,7 +153,7 @@ class _Key:
         return rows
 
     def shown(self, clash: Clash) -> Clash:
-        """Add the reads that show to which texts the appends in a clash were made."""
+        """Return ``clash`` with more evidence: reads that show which text each append extended."""
         evidence = set(clash.evidence)
         for row in clash.evidence:
             if row in self._place:

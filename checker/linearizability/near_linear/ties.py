@@ -1,4 +1,4 @@
-"""Make the order of a process visible where its operations touch in time.
+"""Adjust times so that each operation of a process ends strictly before its next one begins.
 
 Two operations touch if one begins at the very moment at which the other ends. Such intervals do
 not precede each other, although one process ran both. ``spread`` replaces times by ranks that
@@ -21,7 +21,7 @@ from hearsay.histories.columns import Int64s
 
 
 def touching(rows: Rows) -> Int64s:
-    """Return the keys on which some process has operations that touch."""
+    """Return the keys on which a process began an operation just as its previous one ended."""
     process = rows.process
     bound = int(process.max(initial=0)) + 1
     if bound > 8 * process.size + 1024:  # Too sparse for a table: renumber them.
@@ -64,10 +64,10 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
 
 @jit
 def _levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
-    """Fill ``level`` with the step of each invocation: its rank among events at the same time.
+    """Fill ``level`` with the rank of each invocation among the events at the same time.
 
-    Even steps are invocations, odd ones completions. Return for each key whether any operation on
-    it begins later than at step 0.
+    Invocations get even ranks; odd ones are left for completions. Return for each key whether two
+    operations of a process touch, that is, whether any rank is above 0.
     """
     touched = np.zeros(starts.size - 1, dtype=np.bool_)
     latest = np.full(processes, -1, dtype=np.int64)

@@ -85,7 +85,7 @@ def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
-    """Add ``number`` to all numbers in ``low..high - 1``."""
+    """Add ``number`` at positions ``low..high - 1`` of a tree made by ``tree_of_sums``."""
     size = tree.size // 2
     left, right = low + size, high + size
     if left >= right:
@@ -111,7 +111,7 @@ def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def first_zero(tree, delta):  # type: ignore[no-untyped-def]
-    """Return the position of the first number that is zero, or one past the end if none is.
+    """Return the position of the first zero in a ``tree_of_sums``, or else its number of leaves.
 
     No number may be less than zero.
     """
@@ -129,7 +129,8 @@ def first_zero(tree, delta):  # type: ignore[no-untyped-def]
 def last_of(following, at):  # type: ignore[no-untyped-def]
     """Follow the links in ``following`` from ``at``; return the entry that links to itself.
 
-    Afterwards every link points straight to the end, so that long chains are walked only once.
+    Afterwards every link on the path points straight to the end, so that long chains are walked
+    only once.
     """
     last = at
     while following[last] != last:

@@ -1,8 +1,8 @@
 """Guess a linearization depth first, in plain Python.
 
 Most correct histories have so many linearizations that the first guesses lead to one, long before a
-breadth-first search has gone through all of them.  This is the algorithm of Wing & Gong (1993), as
-``compiled/depth_first.py`` explains it, but it gives up early and never claims a violation.
+breadth-first search would finish.  This is the algorithm of Wing & Gong (1993), which is explained
+in ``compiled/depth_first.py``.  This version gives up early and never claims a violation.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _GUESSES_PER_OP: Final = 4
 def guess_order(ops: Sequence[Op], model: Model[State], budget: Budget) -> list[int] | None:
     """Return a linearization of one object's ops, as their indices; None if none was found soon.
 
-    ``ops`` must be ascending by index.  Cost: O(n) configurations, each a number of n bits.
+    ``ops`` must be ascending by index.  Cost: O(n) configurations, each with a mask of n bits.
     """
     answered = [op for op in ops if isinstance(op.outcome, Ok)]
     unknown = (op for op in ops if isinstance(op.outcome, Indeterminate))
@@ -35,7 +35,7 @@ def guess_order(ops: Sequence[Op], model: Model[State], budget: Budget) -> list[
                 continue
             yield every[at].index, after, done | 1 << at
             if model.observes_only(call, answer):
-                return  # An observer that fits does no harm, so no other choice can do better.
+                return  # This op fits and changes no state, so no other choice can do better.
 
     goal = (1 << len(answered)) - 1
     seen: set[tuple[State, int]] = set()

@@ -23,7 +23,7 @@ _ALWAYS: Final = Nanos(-(2**63))
 
 
 def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
-    """Return the model, made to refuse steps after which the answers in ``ops`` cannot all follow.
+    """Return a variant of the model that also refuses steps that contradict answers in ``ops``.
 
     This changes no verdict, provided that ``ops`` are all operations of the object.  A model
     that is neither a list nor a queue is returned as it is.
@@ -60,7 +60,7 @@ class _ForesightedList(AppendList):
 
 
 class _ForesightedQueue(Queue):
-    """A queue that refuses states from which its elements cannot come out as they did.
+    """A queue that refuses steps that contradict the dequeues in the history.
 
     An element cannot be queued behind one that came out later, and an element that an answered
     dequeue returned was taken by no other dequeue.  Both are known only of elements that were

@@ -3,8 +3,9 @@
 The algorithm is just-in-time linearization (Lowe 2017).  It goes through the events of the
 history in time order and keeps the set of all *configurations* that explain the events so far.
 An operation is linearized as late as possible: only when it returns must every configuration
-have linearized it, and only then are others linearized before it.  These rules keep the set
-small:
+have linearized it, and only then are others linearized before it.  An operation is *open* from its
+invocation to its return.  An *observer*, such as a read, changes no state; a *mutator* may.  These
+rules keep the set small:
 
 1. A configuration holds only what is open: the state, which open mutators have taken effect,
    which open observers are still *owed* a state that fits their answer, and how many
@@ -79,7 +80,7 @@ class Counted:
 
 
 class Stretch(Protocol):
-    """Operations that have no linearization, whatever the value was before them.
+    """The operations of a time interval that have no linearization from any initial value.
 
     An operation that was open when the stretch began may have taken effect before it or within.
     """
@@ -91,21 +92,21 @@ class Stretch(Protocol):
 
     @property
     def left_open(self) -> bool:
-        """Return whether some part was too hard to judge."""
+        """Return whether some call of ``stuck`` ran out of budget."""
         ...
 
     def stuck(self, positions: Sequence[int], budget: Budget) -> Stuck | None:
-        """Return where the ops at these ascending positions get stuck, or None if not proven."""
+        """Search the ops at these ascending positions; return the proof of a violation, or None."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stuck(NotLinearizable):
-    """The proof of a search: what had returned up to ``op`` already has no linearization.
+    """A search's proof of a violation: no configuration was left when ``op`` returned.
 
     Attributes:
-        op: The operation whose completion nothing explains.
-        explained: Number of operations that had completed before; all of them can be explained.
+        op: Where the search stopped.  With look-ahead, the impossible answer may be a later one.
+        explained: Number of operations that had completed before ``op``.
         dead_ends: One for each state that was possible at that moment.
         counted: The proof by counting, if that is how it was found.
         nearby: A stretch of time that is impossible by itself, if that is how it was found.
@@ -121,7 +122,7 @@ class Stuck(NotLinearizable):
 
 
 _LANE: Final = 24
-"""Bits for each kind in the packed counts of used operations.  The top bit is a guard: see
+"""The width in bits of each counter in ``_Entry.used``.  The top bit is a guard: see
 ``_covers``."""
 
 _COMPARED_AT_ONCE: Final = 32
@@ -149,7 +150,7 @@ def search(
         model: The sequential specification of the object.
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
-        traced: Whether to remember orders, which takes O(n) memory instead of O(window).
+        traced: Whether to record the linearization, which takes O(n) memory instead of O(window).
         looks_ahead: Whether to use later answers, which is much faster.  If so, ``Stuck.op`` is
             merely where the search noticed the violation; otherwise it is the first completion that
             nothing explains.
@@ -194,13 +195,12 @@ def _noticed(certain: Sequence[Op], optional: Sequence[Op], model: ValueModel) -
 
 
 class OpenSearch(Generic[State]):
-    """The same search, fed one event at a time, for histories that are not over.
+    """An incremental form of ``search``, fed one event at a time while the history still grows.
 
-    It keeps configurations and what is open, and forgets what is over.  ``states_max`` applies
-    to each completion.
+    It forgets operations once they have completed.  ``states_max`` applies to each completion.
 
     Events must come in time order, at one instant invocations first.  An op must have its
-    outcome already when it is invoked.
+    outcome already when it is passed to ``invoke``.
     """
 
     def __init__(self, model: Model[State], budget: Budget) -> None:
@@ -241,7 +241,7 @@ class _Kind:
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The part of a configuration that is compared by rule 4, while the rest must be equal.
+    """The part of a configuration that rule 4 (see the module's docstring) compares as subsets.
 
     ``owed`` has a bit for each open observer that is not satisfied yet; ``used`` has a lane of
     bits for each kind of indeterminate operation, with the number used.
@@ -375,9 +375,9 @@ class _Search(Generic[State]):
     # -- returns
 
     def _return(self, op: Op) -> _Frontier[State]:
-        """Replace the frontier by the configurations after it that have linearized ``op``.
+        """Extend each configuration of the frontier in all ways until it has linearized ``op``.
 
-        Return the configurations that were passed on the way, which have not linearized it.
+        The results become the new frontier.  Return the configurations that still lacked ``op``.
         """
         bit = self._bits[op.index]
         wave: _Wave[State] = _Wave(bit)
@@ -404,7 +404,7 @@ class _Search(Generic[State]):
                     kind.after = 0
 
     def _arrive(self, wave: _Wave[State], state: State, done: int, entry: _Entry) -> None:
-        """Add a configuration to the goal, or to the work if it still lacks the returning op."""
+        """Add a configuration to ``wave.goal``, or ``wave.work`` if it lacks the returning op."""
         if self._linearized(done, entry) & wave.bit:
             self._keep_least(wave.goal, state, done & ~wave.bit, entry)
         elif self._keep_least(wave.passed, state, done, entry):
@@ -479,7 +479,7 @@ class _Search(Generic[State]):
         return self._look_ahead is not None and self._look_ahead.is_dead(left, linearized)
 
     def _hidden_before(self, op: Op, done: int, linearized: int) -> int:
-        """Return the bits of the open writes that may as well be linearized just before ``op``."""
+        """Return the bits of the open writes that nobody reads and that ``op`` can overwrite."""
         if self._look_ahead is None or not self._look_ahead.is_blind(op):
             return 0
         hidden = self._look_ahead.hidden & ~done & ~self._bits[op.index]
@@ -488,7 +488,7 @@ class _Search(Generic[State]):
         return sum(bit for bit in _bits_of(hidden) if self._is_ready(bit, linearized))
 
     def _settle(self, state: State, done: int, entry: _Entry, owed: int) -> _Entry:
-        """Linearize every observer among the bits ``owed`` that ``state`` agrees with."""
+        """Return ``entry`` after linearizing each observer in ``owed`` that fits ``state``."""
         progress = True
         while owed and progress:
             progress = False

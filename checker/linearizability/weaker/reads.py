@@ -1,7 +1,7 @@
 """Judge each read of a register by itself, by conditions weaker than linearizability.
 
-All of them ask which writes a read may have seen.  A write is *overwritten* at a moment if another
-one began after it had ended and had itself ended by then.
+All these conditions ask which writes a read may have seen.  A write A is *overwritten* as soon as
+some write B has ended that began after A ended.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class RegisterWrites:
         return self._model.installs(op.call, answer_of(op))
 
     def sources(self, op: Op) -> list[Op]:
-        """Return the writes of what ``op`` saw that began before it ended, except ``op`` itself."""
+        """Return the other ops that write the value ``op`` saw and began before ``op`` ended."""
         writes = self._by_value.get(self.seen(op), [])
         begun = bisect_right(writes, op.completed, key=lambda write: write.invoked)
         return [write for write in writes[:begun] if write is not op]
@@ -93,14 +93,14 @@ class RegisterWrites:
 
 
 UNJUDGED: Final = ""
-"""The answer of a judge about a read that may see anything."""
+"""What a ``Judge`` returns for a read that the condition allows to see any value."""
 
 
 def regular(writes: RegisterWrites, op: Op) -> str | None:
     """Return why a read breaks the rule of a regular register, or None.
 
-    It must see a write that is not overwritten when it begins, or one that goes on at the same
-    time (Lamport 1986, here for many writers).
+    The read must see a write that is not overwritten when the read begins, or a concurrent write
+    (Lamport 1986, here for many writers).
     """
     until = writes.fresh_until(op)
     if until is None:
@@ -111,8 +111,8 @@ def regular(writes: RegisterWrites, op: Op) -> str | None:
 def safe(writes: RegisterWrites, op: Op) -> str | None:
     """Return why a read breaks the rule of a safe register, or None.
 
-    The rule is that of ``regular``, but a read may see anything while someone writes (Lamport
-    1986).
+    The rule is that of ``regular``, but a read that is concurrent with a write may see anything
+    (Lamport 1986).  For such a read the result is ``UNJUDGED``.
     """
     return UNJUDGED if writes.is_concurrent_with_a_write(op) else regular(writes, op)
 
@@ -120,7 +120,7 @@ def safe(writes: RegisterWrites, op: Op) -> str | None:
 def fresher_than(bound: Nanos) -> Judge:
     """Return a judge that forbids values overwritten more than ``bound`` before the read began.
 
-    This is the time by which a read is stale (Golab, Li & Shah 2011).
+    That delay is the *staleness* of the read (Golab, Li & Shah 2011).
     """
 
     def judge(writes: RegisterWrites, op: Op) -> str | None:
@@ -177,8 +177,8 @@ def _without(count: int, reason: str, history: History) -> Observations:
 def monotonic_reads(history: History, model: ValueModel) -> Verdict:
     """Check that no process sees a value older than one that it has seen (Terry et al. 1994).
 
-    A value is older if it was overwritten for certain before the other was written, or if it was
-    written once and the process has seen it replaced.
+    Value A is older than value B if all writes of A ended before any write of B began, or if A was
+    written only once and the process has already seen B replace it.
     """
     anomalies: list[Anomaly] = []
     first = 0

@@ -29,8 +29,8 @@ _WORK_MAX: Final = 200_000
 def check_sequential(history: History, model: Model[State], budget: Budget) -> Verdict:
     """Search for one order in which each key behaves as ``model`` and process order is kept.
 
-    The order has all answered operations and some of the indeterminate ones.  These may take
-    effect at any time after their call, or never: each is its process's last.
+    The order has all answered operations and some of the indeterminate ones.  An indeterminate
+    operation is the last of its process, so it may come anywhere after the others of that process.
     """
     search = _Search(history.ops, model, budget)
     answer = search.run()
@@ -71,7 +71,7 @@ class _Search(Generic[State]):
         self._keys = keys
 
     def run(self) -> bool | None:
-        """Return whether there is an order; None if the budget ran out."""
+        """Return whether the operations are sequentially consistent; None if the budget ran out."""
         first = self._settled(
             _At((0,) * len(self.programs), (self._model.initial,) * len(self._keys))
         )
@@ -106,7 +106,7 @@ class _Search(Generic[State]):
         return all(not isinstance(op.outcome, Ok) for op in program[done:])
 
     def _after(self, at: _At[State], number: int) -> _At[State] | None:
-        """Return the configuration after one more operation of one process, if it can be next."""
+        """Return the configuration after the next op of ``programs[number]``; None if none fits."""
         program, done = self.programs[number], at.done[number]
         if done == len(program):
             return None
@@ -122,7 +122,7 @@ class _Search(Generic[State]):
         )
 
     def _settled(self, at: _At[State]) -> _At[State]:
-        """Take all observers that can be next, as they change nothing for other operations."""
+        """Return ``at`` advanced past all read-only ops that fit next; they affect no other op."""
         moved = True
         while moved:
             moved = False
@@ -139,7 +139,7 @@ class _Search(Generic[State]):
         return at
 
     def blocked(self) -> list[Op]:
-        """Return the operations that could not be next where the search got farthest."""
+        """Return the next op of each unfinished process in the farthest configuration reached."""
         assert self.farthest is not None, "the search has run"
         return [
             program[done]
@@ -153,7 +153,7 @@ class _Search(Generic[State]):
 
 
 class _Oracle(Generic[State]):
-    """Decides which parts are not sequentially consistent."""
+    """Tells a ``Reduction`` whether a subset of the operations violates sequential consistency."""
 
     def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
         self._ops = ops
@@ -174,16 +174,16 @@ class _Oracle(Generic[State]):
 
 
 def _minimal(ops: Sequence[Op], model: Model[State], budget: Budget) -> Reduced:
-    """Reduce the operations to a smallest part that is not sequentially consistent."""
+    """Return a subset that is not sequentially consistent either; minimal if the budget allows."""
     possible = [op for op in ops if not isinstance(op.outcome, Failed)]
     oracle = _Oracle(possible, model, budget)
     return Reduction(possible, _sources(possible, model), oracle).halved()
 
 
 def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
-    """Return for each op all ops that may have installed what it saw, whenever that was.
+    """Return for each op the positions of all ops that may ever have written the value it saw.
 
-    If the model has no values, return all ops that may have changed the same object.
+    If the model is not a ``ValueModel``, return all ops that may have changed the same object.
     """
     bringing: dict[Hashable, list[int]] = {}
     for position, op in enumerate(ops):

@@ -27,7 +27,7 @@ EXTRAS: Final[Mapping[str, tuple[int, ...]]] = {
     "-process": (PROCESS,),
     "-realtime": (PROCESS, REALTIME),
 }
-"""The edges of client orders that each variant of an anomaly may use as well."""
+"""The kinds of edges besides ww, wr and rw that each variant of an anomaly may use."""
 
 EDGE_NAMES: Final[Mapping[int, str]] = {
     WW: "ww",
@@ -52,7 +52,7 @@ class CycleClass:
         first: The kind of edge to begin with; the automaton is then in state 0.
         steps: Per state, the next state for each kind of edge; kinds that are missing are
             forbidden.
-        extra: Per state, the next state for edges of client orders, -1 where they are forbidden.
+        extra: Per state, the next state for process and realtime edges, -1 if they are forbidden.
         accepts: The states in which the walk may end where it began.
         per_key: Whether ww edges on the key of the first edge count as a kind of their own,
             ``SAME_KEY``.
@@ -66,7 +66,7 @@ class CycleClass:
     per_key: bool = False
 
     def table(self, extras: Sequence[int]) -> Int64s:
-        """Return the automaton as ``graph_kernels.walk_home`` takes it; allow ``extras``."""
+        """Return the transition table for ``walk_home``; also allow the edge kinds ``extras``."""
         table = np.full((len(self.steps), SAME_KEY + self.per_key), -1, dtype=np.int64)
         for state, steps in enumerate(self.steps):
             for kind, after in steps.items():

@@ -86,8 +86,8 @@ def find_cycles(
     """Find at least one cycle of every class that the graph has, short ones first.
 
     A process or realtime variant is looked for only if the graph has no such cycle without these
-    edges. A pattern other than a fractured read is looked for only if it would rule out a model
-    that nothing else rules out.
+    edges. A class that is not one of Adya's is looked for only if it would rule out a model that
+    nothing else rules out; fractured reads are always looked for.
 
     Args:
         graph: The dependencies, with process and realtime edges.
@@ -142,7 +142,7 @@ class _Region:
         return chosen
 
     def closing(self, kinds: Sequence[int]) -> Int64s:
-        """Return the rw edges that edges of ``kinds`` alone complete to a cycle."""
+        """Return each rw edge that lies on a cycle whose other edges are all of ``kinds``."""
         travel = self.of_kinds(kinds)
         _, component = components(self.nodes, self.src[travel], self.dst[travel])
         forward = travel[np.argsort(-component[self.src[travel]], kind="stable")]
@@ -258,9 +258,10 @@ class _Hunt:
         proven: bool,
         banned: UInt8s | None = None,
     ) -> None:
-        """Report short cycles; if one is ``proven`` to exist, search until it is found.
+        """Add short cycles of class ``kind`` to ``found``; each begins with an edge in ``first``.
 
-        Only the first node of a cycle may be ``banned``.
+        If a cycle is ``proven`` to exist, the work to find it is not limited. A node marked in
+        ``banned`` may occur only as the first node of a cycle.
         """
         region = self._region
         if len(first) and self._deadline():
@@ -343,7 +344,7 @@ class _Hunt:
         return best, done
 
     def _steps(self, edges: Sequence[int]) -> tuple[Step, ...]:
-        """Turn edges into steps, by joining those that meet in auxiliary nodes."""
+        """Convert a path to dependencies between transactions, skipping its auxiliary nodes."""
         region = self._region
         steps: list[Step] = []
         begun: Any = None
@@ -385,7 +386,7 @@ def _simplest(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 
 def _special_name(kind: CycleClass, steps: Sequence[Step]) -> str:
-    """Return the name of the pattern if the cycle has one, else that of its class."""
+    """Return the most specific name for a cycle, such as ``write-skew`` instead of ``G2-item``."""
     if kind not in _ADYA:
         return kind.name
     name = name_of(steps)

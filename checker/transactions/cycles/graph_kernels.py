@@ -106,7 +106,7 @@ def components(
 def closing(
     src: Array, dst: Array, by_source: Array, from_edges: Array, reach: Array, closes: Array
 ) -> None:
-    """Find out which of ``from_edges`` the other edges alone can complete to a cycle.
+    """Mark each of ``from_edges`` whose target leads back to its source by ``by_source`` edges.
 
     Args:
         src, dst: All edges.

@@ -38,8 +38,8 @@ class WriteIndex:
 class LostUpdates:
     """Pairs of transactions that read one version and both replaced it.
 
-    ``count`` is the number of all pairs; the arrays hold the first few. A slot is the version, or
-    the number of versions plus the key for the state before all writes.
+    ``count`` is the number of all pairs; the arrays hold the first few. ``slot`` is what both read:
+    a version, or the number of versions plus k for the initial state of key k.
     """
 
     count: int
@@ -60,7 +60,7 @@ class Inferred:
         committed: Per transaction, whether it certainly took effect.
         external: Per micro-operation, whether it is a read of a key that its transaction had not
             written.
-        problem: Per micro-operation, bits of ``kernels``.
+        problem: Per micro-operation what is wrong with it, as bits such as ``kernels.GARBAGE``.
         unordered: Per key, whether reads contradict each other about the order of its versions, or
             leave it open.
         dirty: Per key a version of a failed transaction that others built upon, or -1.
@@ -202,9 +202,9 @@ class Fans:
 
 
 def link_fans(edges: Edges, fans: Fans, run: Any) -> None:
-    """Add these relations as edges, in linear space by way of auxiliary nodes.
+    """Add paths to ``edges`` from each source in ``fans`` to all targets of its slot.
 
-    No transaction is related to itself.
+    Auxiliary nodes keep the number of edges linear. No path leads from a transaction to itself.
     """
     slots = len(fans.slot_key)
     by_slot = np.sort(fans.target_slot.astype(np.int64) << 32 | fans.target_txn)
@@ -253,7 +253,7 @@ def stable_order(numbers: NDArray[Any]) -> Int64s:
 
 
 def made_dense(numbers: Int64s) -> Int64s:
-    """Return the numbers, replaced by 0, 1, 2, ... if they are too far apart for a table."""
+    """Return ``numbers``, renumbered from 0 if they are too large to serve as array indices."""
     if not len(numbers) or numbers.max() < 4 * len(numbers) + 1024:
         return numbers
     dense: Int64s = np.unique(numbers, return_inverse=True)[1].astype(np.int64)

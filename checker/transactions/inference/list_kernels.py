@@ -29,7 +29,7 @@ from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
 def longest_reads(
     offset: Array, f: Array, key: Array, outcome: Array, seen_offset: Array, longest: Array
 ) -> None:
-    """Find the read of each key that saw the longest list, or -1."""
+    """Set ``longest[k]`` to the read that saw the longest list of key k, if k was read."""
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
             continue
@@ -321,7 +321,7 @@ def link_list_reads(
     source_slot: Array,
     source_txn: Array,
 ) -> tuple[int, int]:
-    """Add the wr edges of reads and the rw edges of external reads, after the first ``edges``.
+    """Add the wr edges of reads and the rw edges of external reads, from index ``edges`` on.
 
     If a transaction reads its own appends, the last element appended by another transaction shows
     whom it read from. Reads of a key's last version become sources of the key's ``Fans``, since

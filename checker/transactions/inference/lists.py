@@ -37,7 +37,7 @@ def infer_from_lists(columns: TxnColumns) -> Inferred:
 
 
 class _Inference:
-    """The arrays that the kernels fill, one after the other."""
+    """The stages of ``infer_from_lists``, and the arrays that they share."""
 
     def __init__(self, columns: TxnColumns) -> None:
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)
@@ -123,7 +123,7 @@ class _Inference:
         )
 
     def linked(self) -> Inferred:
-        """Return all that was inferred, with the dependencies that follow."""
+        """Build the dependency graph, and return it with the results of the earlier stages."""
         columns = self._columns
         capacity = len(columns.values) + 2 * int(np.count_nonzero(columns.f == READ))
         edges = Edges(capacity, len(columns.index))
@@ -146,8 +146,8 @@ class _Inference:
     def _link(self, edges: Edges) -> Fans:
         """Add all edges except those to appends that nobody saw, which are returned as ``Fans``.
 
-        Such appends come after every transaction that saw the whole list, and after the last
-        writer.
+        Such appends come after every transaction that saw the longest list, and after the writer of
+        that list's last element.
         """
         columns, writes = self._columns, self._writes
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)

@@ -105,9 +105,9 @@ def link_register_reads(
     target_slot: Array,
     target_version: Array,
 ) -> tuple[int, int, int]:
-    """Add wr edges; list readers, and writes that replaced what their transaction had read.
+    """Add wr edges, and record who read each version and with what the reader overwrote it.
 
-    That read may itself follow a write by the same transaction. A *slot* identifies a state of a
+    The read may itself follow a write by the same transaction. A *slot* identifies a state of a
     register: a version's number, or ``versions + k`` for the initial state of key k. Return the
     numbers of edges, of sources (slot, reader), and of targets (slot, the version with which a
     reader overwrote it).

@@ -103,7 +103,10 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
 def _link_reads(
     columns: TxnColumns, writes: WriteIndex, external: UInt8s, edges: Edges
 ) -> tuple[tuple[Int32s, Int32s], _Successions]:
-    """Add wr edges; return who read each slot, and which versions replaced what was read."""
+    """Add wr edges to ``edges``, and return two sets of pairs.
+
+    They are (slot, transaction that read it) and (slot, version with which a reader overwrote it).
+    """
     reads = int(np.count_nonzero(columns.f == READ))
     source_slot, source_txn, target_slot, target_version = (
         np.empty(reads, dtype=np.int32) for _ in range(4)
@@ -138,7 +141,7 @@ def _ordered(
     replaced: _Successions,
     options: KeyAssumptions,
 ) -> Inferred:
-    """Add the ww and rw edges that follow from the version order."""
+    """Return ``inferred`` with the ww and rw edges that follow from the version order."""
     columns, writes = inferred.columns, inferred.writes
     versions, keys = len(columns.values), len(columns.keys)
     assumed = _assumed(inferred, options)
@@ -230,7 +233,7 @@ def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
 
 
 def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
-    """Return the successions that the options add, from the order of processes and of real time."""
+    """Return the pairs (earlier, later) of versions whose order follows from ``options``."""
     pairs: dict[tuple[int, int], None] = {}
     if options.sequential_keys or options.linearizable_keys:
         pairs.update(dict.fromkeys(_by_process(inferred)))
@@ -283,9 +286,10 @@ def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
 
 
 def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
-    """Yield successions on each key where one transaction ended before another one began.
+    """Yield the pairs (earlier, later) of slots of a key whose order follows from real time.
 
-    Those that follow from others are left out (transitive reduction).
+    A transaction that read or wrote the earlier slot ended before one with the later slot began.
+    Pairs that follow from others are left out (transitive reduction).
     """
     invoked, completed = inferred.columns.invoked, inferred.columns.completed
     waiting: dict[int, list[_Touch]] = {}
@@ -308,7 +312,7 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
 
 
 def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successions:
-    """Return the successions in which two transactions overwrote each other's writes to a key.
+    """Return the version pairs in which two transactions overwrote each other's writes to a key.
 
     One version was then written between two versions of the other transaction, no matter which are
     read. That is a cycle of writes, which no isolation level allows.
@@ -329,7 +333,7 @@ def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successio
 
 
 def _link_assumed(inferred: Inferred, edges: Edges, assumed: _Successions, cyclic: Int32s) -> None:
-    """Add ww edges for successions that do not follow from reads."""
+    """Add a ww edge between the writers of each pair in ``assumed``, except on ``cyclic`` keys."""
     columns, writes = inferred.columns, inferred.writes
     between = (assumed.slot < len(columns.values)) & (assumed.version < len(columns.values))
     slot, later = assumed.slot[between], assumed.version[between]

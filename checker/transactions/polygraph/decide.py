@@ -1,4 +1,4 @@
-"""Decide for which consistency models the transactions have an order.
+"""Decide, for each consistency model, whether the transactions can be ordered as it demands.
 
 Where the order of writes is known, cycles show what is wrong. Where it is unknown, a model is
 satisfied if some order explains every read.
@@ -32,10 +32,10 @@ class Demand:
 
     Attributes:
         by: The kind of order. "serial": transactions run one after another; "snapshot": each reads
-            at one moment and writes at another; "causal" and "atomic": each saw all writes of the
-            transactions that it knew of, or read from; "past": as "causal", but processes may
-            disagree about the order of writes that did not know of each other.
-        without: The client orders that need not be kept.
+            at one moment and writes at another; "atomic": each sees all writes of the transactions
+            that it read from; "causal": the same, but transitively; "past": as "causal", but
+            processes may disagree about the order of causally unrelated writes.
+        without: The kinds of edges (``PROCESS``, ``REALTIME``) that the order may ignore.
         anomaly: The anomaly that is reported if there is no such order, a key of ``RULES_OUT``.
     """
 
@@ -71,14 +71,14 @@ _ANY_ORDER: Final = frozenset(
 
 
 class Orders:
-    """Decides for which models there is an order, and remembers the answers.
+    """Decides whether the transactions can be ordered as a model demands, and caches the answers.
 
     Args:
         inferred: The history.
-        graph: Its dependencies, with the orders of clients.
+        graph: Its dependencies, with process and realtime edges.
         budget: Once it is exhausted, the answer is TOO_LONG or TOO_LARGE.
         lists: Whether reads answer lists.
-        broken: Models that are known to have no order.
+        broken: Models that the history is already known to violate.
 
     Attributes:
         known: The answers so far, by model.

@@ -75,9 +75,10 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
 
 
 def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, int]]:
-    """Return, per blocked node, the node that came too early and the node that must precede it.
+    """Return, per blocked node, a pair of nodes (early, late) whose reversal would unblock it.
 
-    The pairs that are closest in rank come first.
+    ``early`` is the start of the writer that is in the way, ``late`` the commit of the blocked
+    transaction. The pairs are sorted by ``rank[late] - rank[early]``.
     """
     key = state.obstacle[blocked]
     own, holder, writer = plan.txn_of[blocked], state.holder[key], plan.writer[state.current[key]]

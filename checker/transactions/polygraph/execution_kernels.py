@@ -1,6 +1,8 @@
 """The loops of ``execution``; the rules of ``checker.transactions.kernels`` apply.
 
-Nodes are executed in the order of their rank, as far as dependencies and readers allow.
+Nodes (starts and commits of transactions) are executed by *rank*, the order in which their
+transactions ended, as far as dependencies and readers allow. A *link* is an edge that is added
+after a rollback, so that the same order is not tried again.
 
 Example: transaction 0 writes 1, transaction 1 writes 2, and transaction 2 reads 1; they ended in
 this order. ``advance`` executes 0 and is blocked at 1, since 2 has yet to read the 1. Called
@@ -32,6 +34,8 @@ class Executable(NamedTuple):
         before_from, before: Per node, the nodes that come before it.
         txn_of, moment: Per node its transaction, or -1, and whether it begins or commits there.
         rank, node_at: Per node its place in the order that is tried first, and per place the node.
+        read_from, read: Per transaction the keys (not the entries) that it read.
+        touch_from, touch: Per transaction the keys that it read or wrote.
     """
 
     after_from: Array
@@ -220,7 +224,7 @@ def circle(
 def comes_before(
     plan: Executable, state: State, early: int, late: int, asker: Array, queue: Array
 ) -> Any:
-    """Return whether ``early``, which was executed, must come before ``late`` by what is known."""
+    """Return whether edges and links form a path from the executed node ``early`` to ``late``."""
     queue[0] = late
     asker[late] = late
     done, known = 0, 1
@@ -247,7 +251,7 @@ def comes_before(
 
 
 def last_reader(plan: Executable, state: State, u: int) -> Any:
-    """Return the highest rank of a transaction that a blocked node waits for."""
+    """Return the highest rank among the readers that the blocked node ``u`` waits for, or 0."""
     e = state.current[state.obstacle[u]]
     highest = 0
     for at in range(plan.reader_from[e], plan.reader_from[e + 1]):

@@ -33,10 +33,10 @@ class _Entry(NamedTuple):
 
 
 class _Edge(NamedTuple):
-    """A moment that comes after another one, and why.
+    """An edge to the later moment ``dst``, with its reason in words.
 
-    ``is_known_of`` tells whether the later transaction knew of the earlier one, ``rests_on`` has
-    the numbers of the conclusions that the edge depends on.
+    ``is_known_of`` is true for wr and process edges, which make the earlier transaction visible to
+    the later one. ``rests_on`` has the numbers of the conclusions that the edge depends on.
     """
 
     dst: Moment
@@ -50,8 +50,8 @@ class _Against(NamedTuple):
     """A reason that rules out an order of two writes: the cycle that it would close.
 
     Attributes:
-        way: The phrases that prove the order of two transactions; empty if the order of the two
-            writes is known by itself.
+        way: The phrases that prove the order of two transactions; empty if a list that was read
+            shows the order of the two writes, or if one of them is the initial state.
         reader: The transaction that read the earlier write, although the path leads to it from the
             later write; -1 if the path leads from the later write to the earlier one.
         rests_on: The numbers of the conclusions that it depends on.
@@ -73,7 +73,7 @@ class _Conclusion(NamedTuple):
 
 
 class Stale(NamedTuple):
-    """A read that saw one version of a key, although a later one was known by then."""
+    """A read that saw one version of a key, although it should have seen a later one."""
 
     reader: int
     key: int
@@ -82,7 +82,7 @@ class Stale(NamedTuple):
 
 
 class Reasons:
-    """Draws conclusions from a history of a few transactions, which are called T1, T2, ...
+    """Proves in words that a few transactions, called T1, T2, ..., cannot be ordered as demanded.
 
     Args:
         inferred: The history.
@@ -202,7 +202,7 @@ class Reasons:
         )
 
     def _is_known_before(self, one: _Entry, other: _Entry) -> bool:
-        """Return whether ``one`` comes first, as the initial state does, or as lists show."""
+        """Return whether ``one`` is the initial state, or list reads place it before ``other``."""
         if one.version < 0 or other.version < 0:
             return one.version < 0
         place = self._inferred.position[[one.version, other.version]]
@@ -213,8 +213,8 @@ class Reasons:
     ) -> tuple[_Edge, ...] | None:
         """Return the shortest path from one moment to another, or None.
 
-        If ``is_of_knowledge``, it leads only from transactions to those that knew of them, unless
-        all transactions must have one order.
+        If ``is_of_knowledge``, use only wr and process edges (a single one for "atomic"). The flag
+        has no effect for "serial" and "snapshot".
         """
         limited = is_of_knowledge and self._by not in _TOTAL
         ways: dict[Moment, tuple[_Edge, ...]] = {src: ()}
@@ -298,7 +298,7 @@ class Reasons:
             yield f"But {_because(opposite, self._known(second, one))}"
 
     def _why_before(self, first: _Entry, second: _Entry, otherwise: _Against) -> str:
-        """Say why ``first`` was written before ``second``; this is a step, not a contradiction."""
+        """Say why ``first`` was written before ``second``, as an intermediate step of a proof."""
         known = self._known(first, otherwise)
         if otherwise.reader < 0:
             return known
@@ -315,7 +315,7 @@ class Reasons:
         return f"{known}, yet {'it' if is_named else reader} {self._missed(first, second)}"
 
     def _known(self, second: _Entry, against: _Against) -> str:
-        """Say what shows that the write of ``second`` came first."""
+        """Describe the path in ``against``, which begins at the writer of ``second``."""
         known = listed(against.way)
         if against.reader >= 0 and len(against.way) > 1:
             known += f", so {_name(against.reader)} came after {_name(second.writer)}"

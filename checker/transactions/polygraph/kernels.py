@@ -1,9 +1,9 @@
 """The loops over polygraphs; the rules of ``checker.transactions.kernels`` apply.
 
-A *node* is a moment of a transaction, or an auxiliary one. ``begin[t]`` and ``commit[t]`` are the
-nodes of transaction t: two under snapshot isolation, otherwise the same. An *entry* is a version
-that was written. Entries are ascending by key; ``writer[i]`` is the transaction that wrote entry
-i, and ``reader[reader_from[i] .. reader_from[i + 1]]`` are the others that read it.
+A *node* is the start or commit of a transaction, or is auxiliary. ``begin[t]`` and ``commit[t]``
+are the nodes of transaction t: two under snapshot isolation, otherwise the same. An *entry* is a
+version that was written. Entries are ascending by key; ``writer[i]`` is the transaction that wrote
+entry i, and ``reader[reader_from[i] .. reader_from[i + 1]]`` are the others that read it.
 
 Example: transactions 0 and 1 both wrote x, and transaction 2 read x from 0 and something else from
 1. Suppose that 0 wrote x first. Then 2 read x before 1 replaced it, so 2 comes before 1. But 1
@@ -60,7 +60,7 @@ def close(
     """Note in ``reach[u]`` which nodes come after u: bit i stands for node ``first + i``.
 
     Args:
-        sequence: All nodes, so that edges lead forward.
+        sequence: All nodes, in topological order.
         bit: The powers of two, as unsigned words.
     """
     width = reach.shape[1]
@@ -89,13 +89,14 @@ def prune(
     dst: Array,
     edges: int,
 ) -> tuple[int, int, int]:
-    """Look at each pair of entries whose write order is still open.
+    """Try to decide which of the entries ``first[p]`` and ``second[p]`` came first.
 
-    If one order would close a cycle, the other one holds: add edges for it and for what follows.
+    If one order would close a cycle, the other one holds: add edges to the later entry's writer
+    from the writer and the readers of the earlier entry. If ``src`` has no room for these edges,
+    the pair stays undecided.
 
-    Return how many pairs stay open (they are moved to the front), the number of edges, and a pair
-    for which neither order is possible, or -1. If there is no more room for edges, the pairs that
-    need some stay open.
+    Return how many pairs stay undecided (they are moved to the front), the new number of edges, and
+    the index of a pair for which neither order is possible, or -1.
     """
     kept = 0
     for p in range(pairs):
@@ -169,17 +170,17 @@ def deduce(
     known: Array,
     order: Array,
 ) -> int:
-    """Do the same as ``prune`` for a few transactions, whose order is an adjacency matrix.
+    """Add the edges that the order of writes forces to the adjacency matrix ``order``.
 
-    Return how many steps were added to ``order``, or -1 if for two entries neither order is
-    possible.
+    If one order of two writes of a key would close a cycle, the opposite order must hold. Return
+    how many edges were added, or -1 if two writes fit in neither order.
 
     Args:
         entries: The entries to look at, ascending.
-        place: Per transaction its first moment in ``order``, or -1 if it is left out.
-        moments: How many moments each transaction has.
-        ordered: What must have one order: ``ALL`` transactions, ``WRITES``, or ``NOTHING``.
-        known: ``known[u, v]`` is 1 if v knew of u; for ``ALL``, this is ``order`` itself.
+        place: Per transaction the index of its first row in ``order``, or -1 if it is left out.
+        moments: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
+        ordered: What must be totally ordered: ``ALL`` transactions, ``WRITES``, or ``NOTHING``.
+        known: ``known[u, v]`` is 1 if v must see u's writes; for ``ALL``, this is ``order`` itself.
     """
     added = 0
     for i in range(len(entries)):

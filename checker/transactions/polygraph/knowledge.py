@@ -52,7 +52,7 @@ class SessionChains:
 
 
 def chains_of(inferred: Inferred, run: Any) -> SessionChains:
-    """Put the transactions into as few chains as there were clients at a time."""
+    """Group the transactions into chains by process; a new process continues a finished chain."""
     columns = inferred.columns
     txns = len(columns.index)
     process = made_dense(columns.process)
@@ -80,7 +80,7 @@ class Bits:
         run: The kernels.
 
     Attributes:
-        sequence: The transactions, so that edges lead forward; None if there is a cycle.
+        sequence: The transactions in topological order; None if there is a cycle.
     """
 
     def __init__(self, accesses: Accesses, src: Int32s, dst: Int32s, run: Any) -> None:
@@ -91,7 +91,7 @@ class Bits:
         self.sequence = sorted_forward(accesses.txns, self._out, dst, run)
 
     def blocks(self) -> Iterator[tuple[int, Table]]:
-        """Yield ``first`` and the bits of each block."""
+        """Yield the bit matrix in blocks of columns, as (first transaction of the block, block)."""
         txns = self._accesses.txns
         width = min((txns + 63) // 64, 1 + BLOCK_BYTES // txns // 8)
         for first in range(0, txns, 64 * width):
@@ -101,7 +101,7 @@ class Bits:
             yield first, reach
 
     def overwritten(self, first: int, reach: Table) -> Pairs:
-        """Return pairs of writers of a key, the first of which wrote before the second."""
+        """Return pairs (a, b) of writers of a key where a reader of b's version knew of a."""
         accesses = self._accesses
         return _listed(
             len(accesses.reader),
@@ -114,7 +114,7 @@ class Bits:
 
     @staticmethod
     def has(one: Int32s, other: Int32s, first: int, reach: Table) -> bool:
-        """Return whether for some pair ``other`` is in this block and knew of ``one``."""
+        """Return whether the block ``reach`` shows that any ``other[i]`` knew of ``one[i]``."""
         place = other - first
         within = (place >= 0) & (place < 64 * reach.shape[1])
         bits = reach[one[within], place[within] >> 6] & BIT[place[within] & 63]
@@ -124,7 +124,7 @@ class Bits:
 class Clocks:
     """Stores in row t, column i how many transactions of chain ``first + i`` were known to t.
 
-    Args and attributes are those of ``Bits``, and the chains.
+    The rows are vector clocks over ``chains``. Other arguments and attributes are as in ``Bits``.
     """
 
     def __init__(
@@ -137,7 +137,7 @@ class Clocks:
         self.sequence = sorted_forward(accesses.txns, out, dst, run)
 
     def blocks(self) -> Iterator[tuple[int, Table]]:
-        """Yield ``first`` and the clocks of each block."""
+        """Yield the vector clocks in blocks of columns, as (first chain of the block, block)."""
         accesses, chains = self._accesses, self._chains
         width = min(chains.count, 1 + BLOCK_BYTES // accesses.txns // 4)
         for first in range(0, chains.count, width):
@@ -150,7 +150,7 @@ class Clocks:
             yield first, clock
 
     def overwritten(self, first: int, clock: Table) -> Pairs:
-        """Return pairs of writers of a key, the first of which wrote before the second."""
+        """Return pairs (a, b) of writers of a key where a reader of b's version knew of a."""
         accesses, chains = self._accesses, self._chains
         by_chain = stable_order(chains.chain[accesses.writer])
         ranked = accesses.writer[by_chain[stable_order(accesses.key[by_chain])]]
@@ -166,7 +166,7 @@ class Clocks:
         )
 
     def has(self, one: Int32s, other: Int32s, first: int, clock: Table) -> bool:
-        """Return whether in some pair ``other`` knew of ``one``, which is in this block."""
+        """Return whether the block ``clock`` shows that any ``other[i]`` knew of ``one[i]``."""
         chain = self._chains.chain[one] - first
         within = (chain >= 0) & (chain < clock.shape[1])
         known = clock[other[within], chain[within]]
@@ -204,9 +204,9 @@ def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) ->
 
 
 def _listed(room: int, find: Callable[[Int32s, Int32s], int]) -> Pairs:
-    """Return the pairs that ``find`` writes into two arrays; it returns how many there are.
+    """Call ``find`` with two arrays of length ``room``, and return the pairs that it stores there.
 
-    The arrays start with space for ``room`` pairs.
+    ``find`` returns the number of pairs. If they did not fit, it is called again with more room.
     """
     while True:
         one, other = (np.empty(room, dtype=np.int32) for _ in range(2))

@@ -1,4 +1,4 @@
-"""Report that transactions have no order, and show it on as few of them as possible."""
+"""Report that no order of transactions satisfies a model, with a small subset as evidence."""
 
 from __future__ import annotations
 
@@ -122,8 +122,8 @@ def _smallest(left: Sequence[int], fails: Callable[[tuple[int, ...]], bool]) -> 
 
     If a set of numbers fails, so must every superset. Then the last number of the shortest prefix
     that fails is needed. Together with it, a shorter part of that prefix fails, which yields the
-    next number, and so on. Prefixes are taken from either end in turn, so that little is left if
-    the numbers that are needed lie close together.
+    next number, and so on. Prefixes are taken from alternating ends, so that ``left`` shrinks fast
+    if the numbers that are needed lie close together.
 
     Cost: O(log n) calls of ``fails`` for each number returned.
     """

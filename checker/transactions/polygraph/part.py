@@ -1,4 +1,4 @@
-"""Take some transactions out of a history, with what they read from each other."""
+"""Reduce a history to some of its transactions and what they read from each other."""
 
 from __future__ import annotations
 

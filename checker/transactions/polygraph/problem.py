@@ -23,11 +23,11 @@ from hearsay.histories.txn_columns import OK, READ, WRITE
 class Accesses:
     """The final writes of committed transactions, and who read them.
 
-    After the transactions of the history comes one more, which wrote what was there at the
-    beginning.
+    An extra transaction, numbered last, stands for the writer of every key's initial state.
+    A pair of arrays ``x_from, x`` holds one list for each i: ``x[x_from[i] : x_from[i + 1]]``.
 
     Attributes:
-        txns: Number of transactions, including that one.
+        txns: Number of transactions, including the extra one.
         writer: Shape (e,), the transaction that wrote each version (an *entry*), ascending by key.
         key: Shape (e,), the key of each entry.
         placed: Shape (e,), whether a read of a list reveals the entry's position. A key's other
@@ -117,9 +117,9 @@ def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
 
 
 def are_chains(accesses: Accesses) -> bool:
-    """Return whether each write of a key but the first replaced what its transaction had read.
+    """Return whether the writes of each key form a single chain, so that their order is known.
 
-    Then the order of all writes is known.
+    In a chain, each writer but the first had read the version of the writer before it.
     """
     keys = int(accesses.key.max(initial=0)) + 1
     beginning = accesses.writer == accesses.txns - 1
@@ -138,7 +138,7 @@ def are_chains(accesses: Accesses) -> bool:
 
 
 def answered_outside(inferred: Inferred) -> Int64s:
-    """Return the reads that saw what others wrote, as micro-operations."""
+    """Return the answered reads (micro-operations) of keys that the reader had not yet written."""
     columns = inferred.columns
     answered = columns.outcome[inferred.writes.txn_of] == OK
     reads: Int64s = np.flatnonzero((columns.f == READ) & (inferred.external == 1) & answered)
@@ -162,9 +162,9 @@ def polygraph_of(
 
     Args:
         inferred: The history.
-        graph: Its dependencies, with the orders of clients.
+        graph: Its dependencies, with process and realtime edges.
         accesses: The reads and writes of its transactions.
-        without: The kinds of dependencies that need not be kept.
+        without: The kinds of edges to ignore.
         is_snapshot: Whether a transaction may read at one moment and write at another.
     """
     counts = ~is_of_kinds(graph.kind, without)
@@ -196,8 +196,7 @@ def polygraph_of(
 
 
 def _split(known: Polygraph, kind: UInt8s) -> Polygraph:
-    """Split each node u into two moments: ``2 u``, when it reads, and ``2 u + 1``, when it
-    commits.
+    """Split each node u in two: it reads at node ``2 u`` and commits at node ``2 u + 1``.
 
     An rw edge says that the reader read before the writer committed. Any other dependency says
     that the later transaction read after the earlier one had committed. An auxiliary node

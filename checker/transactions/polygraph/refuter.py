@@ -19,7 +19,7 @@ TXNS_MAX: Final = 5_000
 """The largest history (number of transactions) for which tables of all pairs are made."""
 
 _WIDTHS: Final = (32, 64, 128, 256, 512)
-"""How many successive transactions are looked at together."""
+"""The lengths of the ranges of transactions that ``narrowed`` tries."""
 
 _ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NOTHING}
 
@@ -30,7 +30,7 @@ class TransactionRefuter:
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
     that may decide other pairs. This is what ``explain.Reasons`` says in words.
 
-    Hundreds of parts are checked, so dependencies are inferred only once, for the whole history.
+    Hundreds of subsets are checked, so dependencies are inferred only once, for the whole history.
     """
 
     def __init__(self, inferred: Inferred, demand: Demand) -> None:
@@ -38,12 +38,12 @@ class TransactionRefuter:
         self._by = demand.by
         self._accesses = accesses = accesses_of(inferred, lists=False)
         self._is_certain = np.append(columns.outcome == OK, True)
-        # Both tables tell for each pair of transactions whether the second knew of the first.
+        # _read[u, v] is 1 if v read from u; _known[u, v] is 1 if v must see the writes of u.
         self._read = np.zeros((accesses.txns, accesses.txns), dtype=np.uint8)
         source = np.repeat(accesses.writer, np.diff(accesses.reader_from))
         self._read[source, accesses.reader] = 1
         self._known = self._read.copy()
-        self._known[-1, :-1] = 1  # Every transaction knows of the initial state.
+        self._known[-1, :-1] = 1  # Every transaction sees the initial state.
         if PROCESS not in demand.without:
             same = columns.process[:, None] == columns.process
             self._known[:-1, :-1] |= np.triu(same, 1)
@@ -67,7 +67,10 @@ class TransactionRefuter:
         return range(0)
 
     def refutes(self, rows: Sequence[int]) -> bool:
-        """Return whether these transactions, ascending, contradict the demand."""
+        """Return True if the transactions ``rows`` (ascending) are proven to violate the demand.
+
+        False proves nothing, since there is no backtracking.
+        """
         accesses = self._accesses
         part = np.append(np.array(rows, dtype=np.int64), accesses.txns - 1)
         inside = np.ix_(part, part)

@@ -1,4 +1,4 @@
-"""Decide whether a polygraph has an order, by trying both orders of two writes where it must."""
+"""Search for an order of transactions that explains all reads, backtracking over write orders."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Words = NDArray[np.uint64]
 _PAIR_BYTES: Final = 40
 """The memory that it takes to list one pair of writes."""
 _EXECUTED_FROM: Final = 1_000
-"""Up to this many moments, comparing writes first is faster than executing transactions first."""
+"""``solve`` tries ``executes`` first only above this many moments; below, pruning is faster."""
 _ROOM: Final = 1024
 """Room that is always kept for this many more edges."""
 
@@ -41,7 +41,7 @@ def solve(polygraph: Polygraph, budget: Budget) -> Solution:
 
     If there are many transactions, first execute them in the order in which they ended. If that
     fails, or if they are few, find out which of two writes came first wherever the other order
-    would close a cycle. Then try what is left.
+    would close a cycle. Search the orders of the remaining pairs by backtracking.
 
     Cost: O(n log n) if they can be executed, otherwise a bit for each pair of transactions.
     """
@@ -80,7 +80,7 @@ class _Search:
         return executes(self._polygraph, src, dst, self._budget, self._run)
 
     def run(self) -> Solution:
-        """Assume orders of two writes, until all others follow or nothing is possible."""
+        """Search for an order: guess which of two writes came first, and backtrack on a cycle."""
         accesses, nodes = self._polygraph.accesses, self._polygraph.nodes
         bits = nodes * self._polygraph.moments
         unplaced = np.flatnonzero(~accesses.placed)
@@ -114,9 +114,9 @@ class _Search:
         self._edges += 1
 
     def _prune(self) -> bool:
-        """Find out which of two writes came first, until nothing more follows.
+        """Order each pair of writes that has only one possible order; repeat while edges are added.
 
-        Return False if for some pair neither order is possible.
+        Return False if the edges form a cycle, or if for some pair neither order is possible.
         """
         graph, accesses = self._polygraph, self._polygraph.accesses
         while True:
@@ -147,7 +147,7 @@ class _Search:
                 return True
 
     def _closed(self) -> Words | None:
-        """Return which moments each node reaches, or None if there is a cycle."""
+        """Return the transitive closure, a row of bits per node, or None if there is a cycle."""
         nodes = self._polygraph.nodes
         src, dst = self._src[: self._edges], self._dst[: self._edges]
         out = adjacency(nodes, src, self._run)
@@ -167,7 +167,7 @@ class _Search:
 
 
 def sorted_forward(nodes: int, out: Adjacency, dst: Int32s, run: Any) -> Int64s | None:
-    """Return the nodes so that edges lead forward, or None if there is a cycle."""
+    """Return the nodes in topological order, or None if there is a cycle."""
     degree, sequence = (np.zeros(nodes, dtype=np.int64) for _ in range(2))
     placed = run.sort(out.start, out.order, dst, degree, sequence)
     return sequence if placed == nodes else None

@@ -48,10 +48,10 @@ def knows_no_better(
     converges: bool,
     lists: bool,
 ) -> Solution:
-    """Decide whether no transaction missed what it knew of.
+    """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
 
     If a transaction knew of one write of a key and read another one, the one that it read was
-    later. If all must agree on one order of the writes, these conclusions must fit together.
+    later. If ``converges``, these conclusions and the edges of ``polygraph`` must form no cycle.
     Otherwise it is enough that the earlier writer did not know of the later one.
 
     Args:
@@ -59,9 +59,9 @@ def knows_no_better(
         graph: The dependencies, for the order of processes.
         inferred: The history, for its clients.
         budget: Its deadline ends the work.
-        causal: Whether a transaction knows of all that was known to those that it knows of.
+        causal: Whether "knows of" is transitive.
         sessions: Whether a transaction knows of the earlier ones of its process.
-        converges: Whether all must agree on one order of the writes.
+        converges: Whether all processes must agree on one order of the writes.
         lists: Whether reads answer lists.
 
     Cost: O(n log n), times the number of clients if ``causal``. If clocks cannot decide, one bit
@@ -101,7 +101,11 @@ def _judged(
     *,
     converges: bool,
 ) -> Solution:
-    """Decide whether no known write was missed; ``assumed`` holds extra orders of writes."""
+    """Return ``ORDER`` if no transaction missed a write that ``known`` says it must see.
+
+    If ``converges``, one order of all writes must also respect the pairs (earlier, later) of
+    transactions in ``assumed``.
+    """
     if known.sequence is None:
         return Solution.NO_ORDER
     found = []

@@ -1,8 +1,8 @@
 """The loops that find writes which a transaction knew of but did not read.
 
-The rules of ``checker.transactions.kernels`` apply, and entries are those of ``kernels`` beside
-this file. Each kernel finds pairs of transactions that wrote the same key, the first of them
-earlier: a transaction knew of the first write and read the second one.
+The rules of ``checker.transactions.kernels`` apply, and ``polygraph.kernels`` defines *entries*.
+A transaction *knows of* those whose writes it must see. The ``overwritten_*`` kernels find pairs
+(earlier, later) of writers of a key: some transaction knew of the first but read from the second.
 
 Knowledge is kept as *clocks* if few clients made the transactions. The transactions of a client
 form a *chain*, in which each knows of those before it. So one number for each chain says which of
@@ -234,7 +234,7 @@ def overwritten_at_once(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find ordered pairs of a key's writers, if each transaction knows only whom it read from.
+    """Find ordered pairs of a key's writers, if a transaction knows only of those it read from.
 
     If ``latest`` is not empty, a transaction also knows of the earlier ones of its session, of
     which only the latest writer of each key is paired. Return how many pairs there are; those that

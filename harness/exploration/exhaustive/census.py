@@ -14,7 +14,10 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Report, Res
 
 
 class CensusNode(NamedTuple):
-    """A node as ``Rest`` describes it, and what the leader of each term has heard of it."""
+    """A node's state between two conversations; all fields but ``heard`` are as in ``Rest``.
+
+    ``heard`` pairs the term of each leader with the latest report that it has from this node.
+    """
 
     term: int = 0
     voted: bool = False

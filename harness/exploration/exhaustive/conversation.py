@@ -61,10 +61,10 @@ class ConversationEnd(NamedTuple):
 def endings(
     kind: NodeTemplate, rests: tuple[Rest, ...], opening: Opening, *, crashes: bool
 ) -> dict[ConversationEnd, Conversation]:
-    """Return every possible ending for the nodes n0, n1 ..., each with a conversation to reach it.
+    """Return every end state that ``opening`` can lead to, each with a conversation to reach it.
 
-    The nodes start in the states ``rests``. Endings in which nothing happened are left out. With
-    ``crashes``, any node may lose data that is not on its disk.
+    The nodes n0, n1 ... start in the states ``rests``. Endings in which nothing happened are left
+    out. With ``crashes``, also check that a restarted node would read back what it has written.
     """
     found: dict[ConversationEnd, Conversation] = {}
     nodes = tuple(range(len(rests)))
@@ -101,7 +101,7 @@ def converse(
 
     Messages arrive in the order in which they were sent, except those numbered in ``lost``. Yield
     the number of the delivered message, and whether it is an answer with another message behind it
-    on the same link. That message could also arrive without the answer, which the caller may try.
+    on the same link. If so, the caller can try again with that answer in ``lost``.
     """
     speaker = members[0]
     match opening:
@@ -143,8 +143,9 @@ def _link(message: Message) -> tuple[str, str]:
 def _ending(members: Sequence[Participant], *, crashes: bool) -> ConversationEnd:
     rests = [member.rest() for member in members]
     if rests[0].stands and any(r.voted and r.term == rests[0].term for r in rests[1:]):
-        # A vote was given but did not elect the candidate. End the candidacy: the state in which
-        # the request has not arrived yet is the same for the candidate, and allows the voter more.
+        # A vote was given but did not elect the candidate. End the candidacy. No schedule is lost:
+        # the search also keeps the state before the request arrived, in which the candidate is the
+        # same and the voter is still free to vote.
         rests[0] = rests[0]._replace(stands=False)
     committed = [rest.log[: one.commit] for rest, one in zip(rests, members, strict=True)]
     read = None

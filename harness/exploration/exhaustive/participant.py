@@ -50,7 +50,7 @@ from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
 
 MOMENT: Final = Nanos(MS)
-"""The time between a node's events: above the time-out of requests, below that of elections."""
+"""How far a node's clock advances per event: enough to time out requests, but not elections."""
 SILENCE: Final = Nanos(10_000_000 * MS)
 """The time after which a node has forgotten its contacts, and its lease promises have expired."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
@@ -97,7 +97,7 @@ class Participant:
     """A node with its host and its ports, in the state that it had between two conversations.
 
     Attributes:
-        sent: The messages that left it at the last event.
+        sent: The messages that it sent while handling the latest event.
         commit: Its commit index.
     """
 

@@ -1,4 +1,4 @@
-"""What remains of a node between two conversations, as plain data."""
+"""The state of a node that is kept between two search steps (conversations), as plain data."""
 
 from __future__ import annotations
 

@@ -33,8 +33,8 @@ _OPENINGS: Final = {opening.value: opening for opening in Opening}
 def written(schedule: Sequence[Conversation]) -> str:
     """Return a text that ``parsed`` reads, as in ``timeout n0 n2 6; call n0 n2 5 -2``.
 
-    A step names its opening and its members, the last message that arrives, and those before it
-    that are lost.
+    A step consists of the event that starts it, the nodes that take part, the number of the last
+    message that arrives, and the numbers of earlier messages that are lost, each after a minus.
     """
     return "; ".join(
         " ".join(
@@ -114,7 +114,7 @@ class Stage(JudgedWorld):
         return tuple(dict.fromkeys((*self._broken, *findings(self))))
 
     def play(self, step: Conversation) -> list[str]:
-        """Hold a conversation, and return a line for everything that happened."""
+        """Replay one step of a schedule, and return a line for everything that happened."""
         members = [self.actors[name_of(node)] for node in step.members]
         pending, self.in_flight = self.in_flight, []
         if step.opening is Opening.VOTE:

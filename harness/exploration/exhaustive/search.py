@@ -32,12 +32,12 @@ STATES_PER_LOOK: Final = 50
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scope:
-    """The schedules to try.
+    """The bounds of a search, which determine the schedules that it tries.
 
     Attributes:
-        entries: How many entries of clients the logs may hold at a time.
+        entries: How many different entries written by clients the logs may hold at a time.
         terms: The last term for which a node campaigns.
-        crashes: Whether nodes may lose what is not on their disks.
+        crashes: Whether to check that a restarted node would read back what it has written.
         mutant: The bug that all nodes have.
     """
 
@@ -83,7 +83,7 @@ class Explored:
 
 
 class Search:
-    """One search. ``before`` has every state that was reached, with the state before it."""
+    """A breadth-first search. ``before`` maps each state that was reached to its predecessor."""
 
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
@@ -100,8 +100,8 @@ class Search:
     def run(self, is_over: Callable[[int], bool], tell: Callable[[Explored], None]) -> Explored:
         """Search until nothing new can be reached, or a rule is broken.
 
-        ``is_over`` is given the number of states, and may end the search. ``tell`` is called with
-        the progress after every step.
+        ``is_over`` is given the number of states, and ends the search by returning true.
+        ``tell`` is called with the progress whenever all states of one depth have been expanded.
         """
         frontier, steps = list(self.before), 0
         while frontier:
@@ -174,7 +174,7 @@ class Search:
     def _steps(self, members: Sequence[CensusNode], committed: Log) -> Iterator[Transition]:
         """Yield every step that the cluster can take in one conversation.
 
-        If several groups have members in identical states, only one group is tried.
+        Groups of participants whose nodes are in identical states are tried only once.
         """
         known = set()
         for opening, group in self._groups(members, committed):
@@ -194,7 +194,7 @@ class Search:
     def _groups(
         self, members: Sequence[CensusNode], committed: Log
     ) -> Iterator[tuple[Opening, tuple[Number, ...]]]:
-        """Yield each possible opening with each group of nodes that can take part.
+        """Yield each event that can start a conversation, with each group that can take part.
 
         An election or a read involves a majority of the nodes, and a heartbeat involves two.
         """

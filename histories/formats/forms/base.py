@@ -102,7 +102,7 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
 
 
 def scalar(value: Data) -> Scalar:
-    """Return ``value`` if it is a single value; return the text of a collection."""
+    """Return ``value`` itself if it is a scalar, or its EDN text if it is a list or map."""
     return in_edn(value) if isinstance(value, list | dict) else value
 
 

@@ -17,8 +17,8 @@ from hearsay.histories.formats.forms.transactions import REGISTERS
 class Echoes(Objects):
     """The form of echoes: ``:echo "a"``, answered ``"a"`` or ``{:echo "a"}``.
 
-    An echo becomes a transaction that writes its value and reads it back.  The file may also have
-    it as such a transaction.
+    An echo becomes a transaction that writes its value and reads it back.  A file may also record
+    that transaction directly, as ``:txn``.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"read", "write"}))

@@ -137,7 +137,7 @@ def _ends(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
 
 
 def _polled(entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:
-    """Yield the logs and messages of all polls of an entry."""
+    """Yield the key of each log that ``entry`` polled, with its ``[offset message]`` pairs."""
     for step in _steps(entry):
         if step[0] == "poll":
             yield from _of_poll(step, entry)

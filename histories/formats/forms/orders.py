@@ -33,7 +33,7 @@ class Snapshots(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Presence(Snapshots):
-    """The form of ``:write 3``, once for each value, and ``:read`` of all values that are there.
+    """The form in which ``:write 3`` inserts a unique value, and ``:read`` returns all present.
 
     Each value becomes a register of its own, so a read is a snapshot of all registers that are ever
     written.

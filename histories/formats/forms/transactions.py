@@ -32,12 +32,11 @@ STORE: Final = ""
 class Transactions:
     """A form that recognizes transactions by their steps, whatever ``:f`` says.
 
-    Jepsen's test of predicates writes no steps: ``:insert [k [nil 7]]`` checks that both cells of k
-    are empty, and only then puts 7 into the second.
+    The exception is Jepsen's test of predicate reads, where each key has two cells.  Its entry
+    ``:insert [k [nil 7]]`` means: if both cells of k are empty, put 7 into the second.
 
     Attributes:
-        writes: The steps that change something: "append" to lists that reads return whole, "write"
-            to registers, or both.
+        writes: The steps allowed besides reads: "append" (lists), "write" (registers), or both.
     """
 
     writes: tuple[str, ...]
@@ -92,7 +91,7 @@ class Transactions:
                 raise Unreadable("a transaction needs its steps, [[f key value] ...]", entry)
 
     def _insertion(self, key: Data, cell: str, element: Data) -> list[list[Data]]:
-        """Return the steps of an insertion.  If it was answered, its reads found nothing."""
+        """Return an ``:insert`` as steps: read nil from both cells of ``key``, write ``cell``."""
         cells: list[list[Data]] = [["r", f"{in_words(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{in_words(key)}.{cell}", element]]
 

@@ -23,7 +23,7 @@ NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version"
 
 @dataclass(frozen=True, slots=True)
 class Versions(Objects):
-    """The form of ``:put [value version]``, and ``:get`` of ``[value version]``, nil for no key.
+    """The form of ``:put [value version]`` and ``:get``, which returns that pair, or nil if absent.
 
     Either pair may also be a map, ``{:value "a" :version 3}``, and may be paired with its key.  The
     key may also be inline, as in ``[key value version]`` or ``{:key ...}``.  The invocation of a

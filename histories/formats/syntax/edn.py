@@ -80,13 +80,12 @@ def values(text: str, *, is_long: bool = False, usual: type[Struct] | None = Non
     """Return the values that a text holds, one after another.
 
     Args:
-        text: Whole values.
+        text: Complete EDN or JSON values.
         is_long: Whether loading a kernel pays off, because the text is a part of a large file.
         usual: The struct type into which the values of a large file are decoded, if they fit.
 
     Raises:
-        ValueError: The text holds anything else, or a part of a value; ``spans`` says what is
-            wrong.
+        ValueError: The text is malformed or ends within a value; ``spans`` can locate the error.
         RecursionError: A value is nested too deeply.
     """
     if is_long:
@@ -125,7 +124,7 @@ def _structs(compiled: bytes, usual: type[Struct]) -> list[Any]:
 
 
 def _entry(value: dict[str, Any]) -> Data:
-    """Return an outermost map after converting the collections in it."""
+    """Convert a top-level JSON object from the kernel to plain data, restoring maps and sets."""
     if "#" in value:
         return _plain(value)
     return {
@@ -148,7 +147,7 @@ def _in_json(text: str) -> bytes:
 
 
 def _in_one(piece: str) -> str:
-    """Return a string, or integers with blanks between them, as JSON."""
+    """Translate an EDN string, or a run of integers such as ``1 2 3``, to JSON."""
     if piece[0] != '"':
         return piece.replace(" ", ",")
     return piece if piece.isprintable() else _CONTROL.sub(_escaped, piece)
@@ -269,7 +268,7 @@ class _Open:
 
 
 def spans(text: str) -> Iterator[Span]:
-    """Yield where the whole values of ``text`` are.  An unfinished last value is left out.
+    """Yield the position of each top-level value in ``text``, except an unfinished last one.
 
     Raises:
         Fault: The text is wrong.  The error has the position of the first wrong character.
@@ -347,5 +346,5 @@ def _require_readable(text: str, kind: str, at: int) -> None:
 
 
 def without_comments(text: str) -> str:
-    """Return ``text`` with comments replaced by blanks, so that all else keeps its place."""
+    """Return ``text`` with comments replaced by blanks, so that offsets do not change."""
     return _COMMENT.sub(lambda m: " " * len(m[0]) if m[0][0] == ";" else m[0], text)

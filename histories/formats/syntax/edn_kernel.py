@@ -1,6 +1,6 @@
 """A compiled kernel that translates EDN to JSON, byte by byte, for large files.
 
-It does what ``edn.values`` does with regular expressions, and leaves rare things to it: characters,
+The kernel leaves rare input to the slower regular expressions of ``edn.values``: characters,
 tags, ratios, strings with control characters, and all errors.  Only the outermost maps, which are
 the entries of a history, become JSON objects:
 
@@ -52,7 +52,7 @@ _NIL, _NULL, _TRUE, _FALSE = (
 
 
 def in_json(text: str) -> bytes | None:
-    """Return the values as a JSON array; ``None`` if the kernel does not know the text."""
+    """Translate the EDN values in ``text`` to a JSON array; ``None`` if the kernel cannot."""
     read = np.frombuffer(text.encode(), np.uint8)
     written = np.empty(GROWTH_MAX * read.size + 8, np.uint8)
     length = to_json(read, written[1:])
@@ -135,10 +135,10 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
 
 @njit(cache=True)
 def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> bool:
-    """Return whether an entry's key is a string that differs from all keys before it.
+    """Return whether the map key ``out[begin:end]`` is a string that is new in the current entry.
 
-    ``keys`` has the places of those keys in ``out``.  The empty string and strings that begin with
-    "#" are refused, because they stand for collections.
+    ``keys[:number]`` has the offsets in ``out`` of the earlier keys; this key is added.  The empty
+    string and strings that begin with "#" are refused, because they stand for collections.
     """
     if number == _KEYS_MAX or out[begin] != 34 or out[begin + 1] in (34, 35):
         return False
@@ -187,7 +187,7 @@ def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
 
 @njit(cache=True)
 def _copy_atom(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
-    """Write an atom as a number, a constant or a string.  Return the same as ``_copy_text``."""
+    """Write an atom as JSON.  Return its end in ``text`` (-1 on failure) and in ``out``."""
     end = at
     while end < text.size and 48 <= text[end] <= 57:
         out[to + end - at] = text[end]

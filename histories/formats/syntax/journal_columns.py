@@ -2,9 +2,9 @@
 
     journal file -> bytes -> kernel -> tables of numbers -> Columns -> History
 
-The result equals ``history_of(read_journal(path))``.  A journal that breaks a law, or is not
-spelled as ``JournalWriter`` spells it, is declined and left to that slower path, which can say what
-is wrong.
+The result equals ``history_of(read_journal(path))``.  A journal that breaks a law of ``Op``, or
+encodes a value differently from ``JournalWriter``, is declined and left to that slower path, which
+can say what is wrong.  So is a journal whose completions name a node.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _BLOCK: Final = 2**22
 """How many bytes are read at a time.  The tables are enlarged before each block is scanned."""
 
 _LINE_BYTES_MIN: Final = 64
-"""No line of an operation is shorter (in bytes), which limits how many a block holds."""
+"""A lower bound on the bytes of an invocation or completion line, used to size the tables."""
 
 _STRANGE_SHARE_MAX: Final = 0.05
 """If the kernel fails on more than this share of the lines, ``read_journal`` is faster."""
@@ -299,7 +299,10 @@ def _history(tables: _Tables, file: str) -> History:
 
 
 def _decoded(tables: _Tables) -> tuple[Value, ...]:
-    """Return all texts as values.  Decline the journal if a spelling differs from ours."""
+    """Decode the JSON texts (keys, values, reasons) that the kernel collected, in their order.
+
+    Raises ``_Declined`` if ``JournalWriter`` would have encoded one of them differently.
+    """
     spelled = tables.kept[: tables.state[scanner.BYTES]].tobytes()
     array = b"[" + spelled[:-1] + b"]"
     values = msgspec.json.decode(array, type=tuple[Value, ...])
@@ -313,7 +316,7 @@ def _decoded(tables: _Tables) -> tuple[Value, ...]:
 
 
 def _require_laws(columns: Columns, tables: _Tables) -> None:
-    """Check the laws of ``Op`` that the kernel has not checked."""
+    """Raise ``_Declined`` if the operations break a law of ``Op`` that the kernel ignores."""
     count = tables.rows
     called = tables.longs[scanner.CALLED_BY, :count]
     answered = tables.longs[scanner.ANSWERED_BY, :count]

@@ -25,18 +25,18 @@ from hearsay.histories.columns import FUNCTIONS, NO_VALUE, OUTCOMES, Int32s, Int
 INVOKED, COMPLETED, PROCESS, CALLED_BY, ANSWERED_BY = range(5)
 """Rows of ``longs`` (int64).
 
-They are two times in nanoseconds, the process, and the numbers of the events that called and
-answered (``NO_VALUE`` while the operation is open).
+They are the times of invocation and completion in nanoseconds, the process, and the positions of
+both events in the journal (``ANSWERED_BY`` is ``NO_VALUE`` while the operation is open).
 """
 
 KEY, ARGUMENT, EXPECTED, RESULT, REASON = range(5)
 """Rows of ``smalls`` (int32): numbers of texts, ``NO_VALUE`` where there is none."""
 
 FUNCTION, OUTCOME, ANSWERS = range(3)
-"""Rows of ``bytes_`` (uint8): as in ``Columns``, and how many values were answered."""
+"""Rows of ``bytes_`` (uint8): indices into ``FUNCTIONS`` and ``OUTCOMES``; the answer's length."""
 
 ROWS, EVENTS, TEXTS, BYTES, LATEST = range(5)
-"""Elements of ``state``: how much of each table is filled, and the latest time seen."""
+"""Elements of ``state``: counts of operations, events, texts and their bytes; the latest time."""
 
 STRANGE: Final = -1
 """The result for a line that the kernel cannot parse; the caller decodes it in Python."""
@@ -99,7 +99,7 @@ _NUMBERS: Final = np.array([FUNCTIONS.index(f) for f in _FIELDS], dtype=np.int64
 
 @njit(cache=True, inline="always")
 def _matches(line: UInt8s, at: int, text: UInt8s) -> bool:
-    # Every line ends in a newline, which no text holds, so this never reads beyond the last line.
+    # Every line ends in a newline, and ``text`` has none before its end: this stays in the line.
     for i in range(text.size):
         if line[at + i] != text[i]:
             return False

@@ -190,7 +190,10 @@ def _flip(guess: Guess, row: Int64s, op: int) -> None:
 
 @bare_inner_jit
 def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
-    """Linearize all observers that fit the state; return the event of the deadline."""
+    """Linearize all observers that fit the state; return the row's deadline.
+
+    The deadline is the first event at which an op returns that the row has not linearized.
+    """
     deadline = np.int64(_NEVER)
     op = row[_FIRST]
     while op < guess.begun.size and guess.begun[op] < deadline:

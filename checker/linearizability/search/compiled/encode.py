@@ -183,7 +183,7 @@ def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
 def _sums(
     answered: Sequence[tuple[Call, Ok | None]], model: SumModel, count: int
 ) -> tuple[int, list[tuple[int, int]]] | None:
-    """Return the initial sum and what each kind needs and adds, or None.
+    """Return a counter's initial sum, and (required sum, amount added) for each kind of op.
 
     Sums are shifted so that all reachable ones are positive.  If some are too large for that, or an
     answer is not a sum, the result is None.

@@ -1,7 +1,7 @@
 """Drive the kernels: choose how many configurations to keep, and give them memory and steps.
 
 The depth-first search goes first.  If it does not finish soon, it alternates with the breadth-first
-search, and whichever finishes first gives the answer.
+search, and whichever finishes first gives the answer.  A traced search is breadth first only.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ _ATTEMPTS_BEFORE_NEARBY: Final = 3
 _FARTHER: Final = 4
 """How many times as far back each further attempt starts."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
-"""Sizes of the stretches before the stuck operation that are tried as proofs by themselves."""
+"""The sizes, in ops, of the stretches before the stuck op that are searched in isolation."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
 """How many configurations may be made for each of these sizes: a tenth of a second."""
@@ -101,7 +101,7 @@ def decide(
     """Decide whether these operations of one object are linearizable.
 
     The search keeps few configurations at first, as most histories have many linearizations, and
-    more where these do not suffice.  Only a search that dropped none can refute.
+    more where these do not suffice.  Only a search that dropped none proves a violation.
 
     Args:
         operations: What happened.
@@ -130,7 +130,7 @@ def decide(
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[Refuted]:
-    """Judge several objects one after the other.  No common order is produced."""
+    """Judge each object in ``part`` by itself; return the worst answer, with no linearization."""
     assert not traced, "a traced search does not split objects"
     explored = 0
     undecided: Undecided | None = None
@@ -154,7 +154,7 @@ def _decide_each(
 def decide_from_any_value(
     part: Operations, budget: Budget, *, look_ahead: bool = True
 ) -> Answer[Refuted]:
-    """Decide whether a stretch of a register is linearizable, whatever value was there before.
+    """Decide whether a stretch of a register's history is linearizable from some initial value.
 
     Any of its ``early`` operations may also have taken effect before the stretch began.
     """
@@ -224,7 +224,7 @@ class _Run:
         self.work_max = _WORK_PER_STATE * budget.states_max
         """How many configurations may be made in all."""
         self.whole: Operations | None = None
-        """The operations that are laid out, if stretches of them may be judged by themselves."""
+        """All operations, for proofs by counting or by a stretch; None if those do not apply."""
         self.rival: DepthFirst | None = None
         """The depth-first search, which gets as much time as this one."""
         self.foresees = True
@@ -256,7 +256,7 @@ class _Run:
         return self._answered(self._probe)
 
     def exact_answer(self) -> Answer[Refuted]:
-        """Search with all configurations from the beginning."""
+        """Search without ever dropping a configuration, and return the answer."""
         return self._answered(lambda: self._advance(0, until=-1))
 
     def _answered(self, search: Callable[[], int]) -> Answer[Refuted]:
@@ -312,7 +312,10 @@ class _Run:
             self._restore(self._snapshots[-min(_FARTHER ** (attempts - 1), len(self._snapshots))])
 
     def _thoroughly(self, width: int) -> int:
-        """Search from the last exact snapshot with ever more configurations, until it decides."""
+        """Repeat the search with a growing ``width``; return ``FINISHED`` or a certain ``STUCK``.
+
+        Each attempt starts at the last snapshot before any configuration was dropped.
+        """
         while True:
             width = width * _WIDER if 0 < width * _WIDER <= self._budget.states_max else 0
             self._restore(self._exact)
@@ -321,9 +324,9 @@ class _Run:
                 return status
 
     def _counted(self, whole: Operations) -> Refuted | None:
-        """Return a proof by counting, if there is one.
+        """Return a proof that some value appeared more often than it was written, or None.
 
-        A search cannot find it: it would have to try all ways to use up indeterminate
+        A search would take too long: it would have to try all ways to use up indeterminate
         operations.
         """
         short = overdrawn(whole) if self._layout.lanes else None
@@ -339,7 +342,7 @@ class _Run:
         )
 
     def _refuted_nearby(self, whole: Operations, row: int) -> Refuted | None:
-        """Return a refutation if a stretch around the return in this row has no linearization.
+        """Return a proof that the ops around the return of op ``row`` are impossible, or None.
 
         If look-ahead is off, the stretch ends with that return.  The search has explained all
         earlier returns, so this one is then the first impossible answer.

@@ -1,4 +1,4 @@
-"""Linearize one more operation after a row, along with any that follow automatically.
+"""Compute the successors of a row (a configuration) by linearizing one more operation.
 
 The package's docstring shows a row; rules are numbered as in ``kernel.py``.  Numba does not
 notice changes in this file: see ``rows.py``.
@@ -129,7 +129,7 @@ def _hide(problem: Problem, window: Window, row: Int64s) -> None:
 
 @bare_inner_jit
 def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s) -> int:
-    """Add to the order ``trail`` the ops whose bits differ between two rows.
+    """Append the ops whose bits differ between two rows to ``trail``; return the trail's new end.
 
     Bits are compared from word ``first`` on.  The ops are added in the order of invocation,
     which keeps the order of every process.
@@ -199,7 +199,10 @@ def _arrive(
 def expand(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
 ) -> bool:
-    """Make all rows that follow row ``at`` by one operation; return false if the pool is full."""
+    """Add to the pool each row that extends row ``at`` by one op; return false if it is full.
+
+    ``wave_op`` is the op whose return is being processed.
+    """
     words = window.masks.shape[1]
     row = memory.scratch[0]
     for word in range(words):
@@ -243,7 +246,7 @@ def _goes_first(window: Window, row: Int64s, slot: int) -> bool:
 def _expand_lanes(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
 ) -> bool:
-    """Make the rows that follow by an indeterminate operation; return false if the pool is full."""
+    """Extend row ``at`` by each indeterminate op that fits; return false if the pool is full."""
     words = window.masks.shape[1]
     row = memory.scratch[0]
     for lane in range(window.lane_op.size):

@@ -5,8 +5,8 @@ Python (``hearsay.checker.linearizability.search.search``); these are added:
 
 6. If open operations have the same effect, the one that returns first is linearized first, and an
    answered one before an indeterminate one.
-7. An operation whose effect nobody can see is *hidden*: it is linearized right before the next
-   *blind* one, which replaces the value whatever it was.
+7. An answered write whose value no op can have read is *hidden*: it is linearized right before the
+   next *blind* operation, one that replaces the value whatever it was.
 8. A value is not replaced while someone needs it and nothing can install it again.
 9. An indeterminate write can do all that an indeterminate compare-and-set to the same value can.
    So a row that has the write left is at least as good as one that has the compare-and-set left.
@@ -143,7 +143,7 @@ def _close(problem: Problem, window: Window, op: int) -> None:
 def _invoke(
     mode: int, problem: Problem, window: Window, memory: Memory, op: int, traced: bool
 ) -> int:
-    """Open the op; if it observes, linearize it in all rows whose state fits its answer.
+    """Add the op to the window; if it is an observer, linearize it in all rows where it fits.
 
     Return ``FINISHED``, or ``TRAILS_FULL`` or ``STEPS_MISSING``.
     """
@@ -188,7 +188,7 @@ def _free(window: Window, lane: int) -> None:
 
 @bare_inner_jit
 def _expire(window: Window, memory: Memory, lane: int) -> None:
-    """Free a lane whose members can no longer be noticed, and clear its counts."""
+    """Free a lane whose ops can no longer affect any answer, and zero its count in every row."""
     _free(window, lane)
     place = 1 + 2 * window.masks.shape[1] + (lane >> 2)
     keep = ~(np.int64(0xFFFF) << np.int64(LANE_BITS * (lane & 3)))
@@ -303,7 +303,7 @@ def advance(
     """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
     Args:
-        width: How many configurations to keep at most; 0 for all.
+        width: At each return, stop looking once this many configurations are found; 0: find all.
         work: How many configurations to make before it stops.
         until: The event before which it stops.
         traced: Whether to record the linearization of each row.
@@ -337,7 +337,7 @@ def advance(
 
 @bare_jit
 def replay(mode: int, problem: Problem, window: Window, event: int) -> None:
-    """Bring an empty window to the moment before this event."""
+    """Fill the empty ``window`` with the operations that are open just before ``event``."""
     for at in range(event):
         op = np.int64(problem.event_op[at])
         if problem.event_type[at] == INVOKE:

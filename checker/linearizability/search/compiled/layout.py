@@ -28,8 +28,8 @@ from hearsay.histories.op import FOREVER
 _NEVER: Final = 2**31 - 1
 """The number of an event that never comes."""
 _EARLY_MAX: Final = 8
-"""If more operations may have happened before a stretch, they count as indeterminate: to try each
-of them both ways would double the configurations every time."""
+"""If more answered mutators than this are open when a stretch begins, they count as indeterminate.
+Trying each one both before and within the stretch would double the configurations every time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,10 +48,10 @@ class KnownSteps:
 class Operations:
     """The operations of one object that did not fail, as arrays, ascending by invocation.
 
-    ``need``, ``put`` and ``asks`` are per kind, see ``Problem``; the rest is per op.  ``early``
-    marks ops that may have happened before all others.  The values of a register have numbers
-    below ``values``.  ``steps`` are given if no model has to be asked.  If several objects are
-    judged at once, ``part`` has the object of each kind.
+    ``need``, ``put`` and ``asks`` are per kind, see ``Problem``.  So is ``part``, which tells the
+    objects apart if several are judged at once.  The other arrays are per op; an op's *row* is its
+    position in them.  ``early`` marks ops that may have happened before all others.  The values of
+    a register have numbers below ``values``.  ``steps`` has precomputed state transitions, if any.
     """
 
     mode: int
@@ -103,7 +103,7 @@ class Layout:
 
 
 def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[Int64s, Operations]:
-    """Cut out what happened around the return of the op in row ``last``; return its rows and ops.
+    """Return the rows and ops of a *stretch*: a time interval around the return of op ``last``.
 
     The stretch begins with the ``size`` ops invoked last before that return, and ends when
     ``beyond`` more have returned.  An op that was open when the stretch began may have happened
@@ -138,7 +138,7 @@ def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[
 
 
 def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
-    """Lay these operations out as events.
+    """Convert the operations to the events, slots and lanes that the breadth-first kernel reads.
 
     Args:
         operations: What happened.
@@ -161,7 +161,7 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
 
 
 def lay_out_guess(operations: Operations) -> Guess:
-    """Lay these operations out for the depth-first search."""
+    """Convert the operations to the arrays that the depth-first kernel reads."""
     rows = np.flatnonzero((operations.completed != FOREVER) | (operations.observer == 0))
     part = operations if rows.size == operations.kind.size else operations.only(rows)
     begun, ended = _events(part)

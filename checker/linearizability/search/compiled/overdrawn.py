@@ -44,7 +44,9 @@ class Overdrawn:
 
 
 def overdrawn(operations: Operations) -> Overdrawn | None:
-    """Return the proof that is complete earliest, or None if no value appeared too often.
+    """Return a proof that some value appeared more often than it was installed, or None.
+
+    If several values did, return the proof whose last appearance ends first.
 
     Cost: O(n log n) steps in Python.
     """
@@ -64,7 +66,7 @@ def overdrawn(operations: Operations) -> Overdrawn | None:
 
 
 def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
-    """Return the wanted rows of each value, ascending."""
+    """Group the rows where ``wanted`` is true by their entry in ``values``, in ascending order."""
     rows = np.flatnonzero(wanted)
     order = rows[np.argsort(values[rows], kind="stable")]
     numbers, first = np.unique(values[order], return_index=True)
@@ -75,7 +77,7 @@ def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
 
 
 class _Seers:
-    """An index of ops that found a value, to look up the first to end of those after a time."""
+    """An index of ops that found a value: which one ends first among those invoked after a time?"""
 
     def __init__(self, operations: Operations, need: Int64s, rows: Int64s) -> None:
         self._found = dict(zip(rows.tolist(), need[rows].tolist(), strict=True))
@@ -103,7 +105,7 @@ class _Seers:
         return self._ended[row]
 
     def next(self, after: int, *, but: int = ANY) -> int:
-        """Return the row that ends first of those that begin after a moment, or ``NOBODY``.
+        """Return the row of the first op to end among those begun after ``after``, or ``NOBODY``.
 
         Operations that found the value ``but`` are skipped.
         """
@@ -132,7 +134,10 @@ def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]
 def _short(
     operations: Operations, times: Sequence[tuple[int, int]], bringers: Int64s
 ) -> Overdrawn | None:
-    """Return the first stretch of ``times`` for which there are too few possible installers."""
+    """Return a proof that consecutive appearances of a value outnumber its installers, or None.
+
+    ``times`` has the appearances, from ``_times``; ``bringers`` has the installers' rows.
+    """
     began: list[int] = operations.invoked[bringers].tolist()
     ended: list[int] = np.sort(operations.completed[bringers]).tolist()
     # Each appearance from ``start`` to ``at`` needs its own installer.  The candidates are the

@@ -14,7 +14,7 @@ ASK: Final = -2
 REGISTER: Final = 0
 COUNTER: Final = 1
 TABLE: Final = 2
-"""The three ways in which operations change the state: see ``rows.step``."""
+"""Values of ``mode``, the three ways in which operations change the state: see ``rows.step``."""
 
 INVOKE: Final = 0
 RETURN: Final = 1
@@ -128,8 +128,8 @@ class Memory(NamedTuple):
     ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)
     and the entry before it (``trail_parent``).
 
-    ``step_keys`` and ``step_values`` are a hash table of the steps that are known of a model
-    (``TABLE``), and ``misses`` has those that the kernel lacked.  ``scratch`` is room to work in.
+    ``step_keys`` and ``step_values`` are a hash table of the model's state transitions (mode
+    ``TABLE``); ``misses`` has the keys that were not found in it.  ``scratch`` has temporary rows.
     """
 
     scalars: Int64s
@@ -182,10 +182,10 @@ class Guess(NamedTuple):
 class Tried(NamedTuple):
     """All that the depth-first search remembers.
 
-    ``pool`` has all rows that were made, and ``deadline`` the event by which an op must follow in
-    each.  ``places`` is a hash table with the numbers of the rows, counted from 1, as 0 is an empty
-    place.  ``path`` has the rows that lead to the current one, and ``choice`` what to try next
-    after each.  The other arrays are as in ``Memory``.
+    ``pool`` has all rows that were made.  ``deadline`` has for each row the first return of an op
+    that the row has not linearized.  ``places`` is a hash table with the numbers of the rows,
+    counted from 1, as 0 is an empty place.  ``path`` has the rows that lead to the current one, and
+    ``choice`` what to try next after each.  The other arrays are as in ``Memory``.
     """
 
     scalars: Int64s
@@ -214,7 +214,7 @@ POOL: Final = 5  # Rows in the pool.
 GOALS: Final = 6  # Pool rows with the flag GOAL.
 EXPLORED: Final = 7  # Configurations made since the search began.
 STAMP: Final = 8  # The number of this return, for ``Memory.stamps``.
-TRAILS: Final = 9  # Entries of orders.
+TRAILS: Final = 9  # Entries in use in ``trail_op`` and ``trail_parent``.
 MISSES: Final = 10  # Steps that the kernel lacked.
 TRUNCATED: Final = 11  # Whether configurations were dropped, so that being stuck proves nothing.
 RETURNED: Final = 12  # Operations that have returned.
@@ -230,6 +230,6 @@ STUCK: Final = 1  # No row can linearize the op that returns.
 FULL: Final = 2  # The pool needs more rows.
 STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
 PAUSED: Final = 4  # The kernel has done the requested amount of work.
-TRAILS_FULL: Final = 5  # Orders need more room.
+TRAILS_FULL: Final = 5  # ``trail_op`` and ``trail_parent`` need more room.
 TRUNCATING: Final = 6  # The kernel is about to drop configurations for the first time.
 """Why the kernel returned."""

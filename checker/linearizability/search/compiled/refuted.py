@@ -14,11 +14,11 @@ from hearsay.histories.columns import Int64s
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refuted(NotLinearizable):
-    """The proof of a search: nothing explains the completion of the op in row ``row``.
+    """A search's proof of a violation: no configuration was left when the op in ``row`` returned.
 
     Attributes:
-        row: The row of the op.
-        returned: How many ops had completed before; all of them can be explained.
+        row: The op's position in ``Operations``.  All rows here are such positions.
+        returned: How many ops had completed before that op.
         configurations: How many configurations the search explored.
         ends: For each state that was possible then, its number and a linearization that ends
             with it, as rows.

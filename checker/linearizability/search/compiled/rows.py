@@ -211,7 +211,7 @@ def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
 
 @bare_jit
 def rehash(memory: Memory, words: int) -> None:
-    """Link the rows of the pool again, after the tables were replaced by larger ones."""
+    """Rebuild the pool's hash table after its arrays were replaced by larger ones."""
     scalars = memory.scalars
     for at in range(scalars[POOL]):
         if memory.pool_flag[at] == COVERED:
@@ -237,7 +237,7 @@ def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
 
 @jit
 def compact(memory: Memory, roots: Int32s) -> None:
-    """Forget the orders that neither a row nor one of ``roots`` needs, and renumber the rest."""
+    """Free the trail entries that no row and none of ``roots`` leads to, and renumber the rest."""
     scalars = memory.scalars
     count = scalars[TRAILS]
     # The extra entry is for trail -1, the empty order: it must stay -1.
@@ -269,7 +269,7 @@ def compact(memory: Memory, roots: Int32s) -> None:
 
 @inner_jit
 def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
-    """Mark an entry of an order and all before it."""
+    """Mark the entry ``trail`` and all its ancestors as still in use, in ``moved``."""
     while trail >= 0 and moved[trail] < 0:
         moved[trail] = 0
         trail = memory.trail_parent[trail]
@@ -277,7 +277,7 @@ def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
 
 @bare_inner_jit
 def logged(memory: Memory, trail: int, op: int) -> int:
-    """Add an op to the order that ends at ``trail``; return the new end."""
+    """Append an op to the linearization whose last entry is ``trail``; return the new entry."""
     at = memory.scalars[TRAILS]
     memory.trail_op[at] = op
     memory.trail_parent[at] = trail

@@ -39,9 +39,9 @@ def search_window(
 ) -> Answer[Stuck]:
     """Decide whether the operations of one object are linearizable, however many there are.
 
-    The arguments are those of ``search`` in Python, and the ``columns`` of ``ops``, if they are
-    known.  But ``states_max`` bounds the configurations kept at one time; fifty times as many
-    may be made.
+    The arguments are those of the Python ``search``, plus the ``columns`` of ``ops`` if the caller
+    has them.  Here ``states_max`` bounds the configurations kept at one time; fifty times as many
+    may be made in total.
 
     Cost: the import of numba.  Memory is O(n) for the encoded operations, and O(window) for the
     search unless it is traced.
@@ -117,7 +117,7 @@ class Nearby(Generic[State]):
 
 
 class Refuter(Generic[State]):
-    """A checker for many parts of the same operations, which it encodes only once."""
+    """A checker for many subsets of the same operations, which it encodes only once."""
 
     def __init__(self, ops: Sequence[Op], model: Model[State]) -> None:
         self._encoded = encode(ops, model)

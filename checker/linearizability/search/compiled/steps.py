@@ -1,4 +1,4 @@
-"""Supply the kernels with the model steps that they lack (mode ``TABLE``)."""
+"""Fill the kernels' table of steps, which are the model's state transitions (mode ``TABLE``)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from hearsay.checker.linearizability.search.compiled.rows import learn
 from hearsay.histories.columns import Int64s
 
 Step: TypeAlias = Callable[[int, int], int]
-"""From the numbers of a state and a kind to the number of the state afterwards, or -1."""
+"""Maps (state, kind of op) to the next state, all as numbers; -1 if the answer does not fit."""
 
 STEPS_AT_FIRST: Final = 1 << 12
 MISSES_MAX: Final = 1 << 12
@@ -31,7 +31,7 @@ _Table = TypeVar("_Table", Memory, Tried)
 
 
 def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
-    """Return the same memory with the steps that the kernel lacked, in a larger table if need be.
+    """Compute the steps listed in ``memory.misses``; return the memory with them in its table.
 
     ``kinds`` is the number of kinds of operations.
     """
@@ -47,13 +47,13 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
 
 
 def with_known(memory: _Table, known: KnownSteps | None) -> _Table:
-    """Return the memory with all ``known`` steps loaded; given None, it will ask for each step."""
+    """Return the memory with the ``known`` steps loaded; if None, steps are computed on demand."""
     memory.scalars[OTHERWISE] = ASK if known is None else known.otherwise
     return memory if known is None else _learned(memory, known.keys, known.values)
 
 
 def _learned(memory: _Table, keys: Int64s, values: Int64s) -> _Table:
-    """Return the same memory with these steps in a table that is large enough."""
+    """Add these steps to the table, enlarging it if necessary; return the updated memory."""
     memory.scalars[KNOWN] += keys.size
     needed = 2 * int(memory.scalars[KNOWN])
     if needed > memory.step_keys.size:

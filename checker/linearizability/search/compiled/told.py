@@ -4,7 +4,7 @@ Texts: Most texts that appends can make are never read.  They are all alike: wha
 no read can follow before the next write.  So they are one state, *lost*.  The other states are the
 texts that were read, and the texts that appends can turn into one of these.
 
-Sets: While nobody reads the whole set, each element is an object of its own.  It is there or not.
+Sets: If no op reads the whole set, each element is an object of its own, either present or absent.
 """
 
 from __future__ import annotations
