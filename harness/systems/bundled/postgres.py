@@ -49,6 +49,7 @@ def connected(address: str, isolation: str = "read-committed") -> Any:
 class Client:
     def __init__(self, node: Node, primary: str, isolation: str, reads: str) -> None:
         self.writing = self.reading = self.connection = connected(primary, isolation)
+        self.own, self.primary = node.name, {node.address_of(n): n for n in node.members}[primary]
         if reads == "replica":  # Replicas do not support serializable transactions.
             own = isolation.replace("serializable", "repeatable-read")
             self.reading = connected(f"{node.host}:{node.port()}", own)
@@ -57,6 +58,7 @@ class Client:
         steps = call.micro if isinstance(call, Txn) else (call,)
         only_reads = all(isinstance(step, Read) for step in steps)
         self.connection = self.reading if only_reads else self.writing
+        self.asked = self.primary if self.connection is self.writing else self.own
         with self.connection.transaction():
             return in_steps(call, self.step)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Container, Mapping
 from decimal import Decimal
+from inspect import getattr_static
 from typing import Final
 
 import msgspec
@@ -42,10 +43,18 @@ class GuardedClient:
         self._node = node
         self._thread = UserThread()
         self._client: Client | None = None
+        self._latest: Client | None = None
 
     @property
     def connected(self) -> bool:
         return self._client is not None
+
+    @property
+    def asked(self) -> str:
+        """Return the node that the client's attribute ``asked`` names, or else its own node."""
+        # A static lookup runs no code of the user, which could block.
+        named = getattr_static(self._latest, "asked", None)
+        return named if isinstance(named, str) and named in self._node.members else self._node.name
 
     async def call(self, call: Call) -> Outcome:
         """Make ``call`` and return its outcome, whatever the user's client does.
@@ -95,6 +104,7 @@ class GuardedClient:
                 if isinstance(error.__cause__, Exception) and not error.is_mistake:
                     return Failed(f"no connection: {error.__cause__}".rstrip(": "))
                 raise
+        self._latest = self._client  # It is still needed after a refusal has closed it.
         asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
         answer = await self._system.run(self._client.call, asked, thread=self._thread)
         try:
@@ -106,11 +116,7 @@ class GuardedClient:
 
 
 class RoutedClient:
-    """The clients of one process, one for each node that it asks.
-
-    Attributes:
-        asked: The node that its latest call went to; "" before the first.
-    """
+    """The clients of one process, one for each node that it asks."""
 
     def __init__(
         self,
@@ -127,12 +133,17 @@ class RoutedClient:
             serving: The names of the nodes that run now.
             choose: Names the node for the next call.
         """
-        self.asked = ""
+        self._chosen = ""
         self._system = system
         self._nodes = nodes
         self._serving = serving
         self._choose = choose
         self._clients: dict[str, GuardedClient] = {}
+
+    @property
+    def asked(self) -> str:
+        """Return the node that the latest call went to; "" before the first."""
+        return self._clients[self._chosen].asked if self._chosen else ""
 
     async def call(self, call: Call) -> Outcome:
         """Make ``call`` to one node and return its outcome.
@@ -140,13 +151,13 @@ class RoutedClient:
         If the node is known to be down, and there is no connection to it, the call has failed.  (A
         proxy would accept the connection, and the driver could not tell whether anything was sent.)
         """
-        self.asked = self._choose()
-        if self.asked not in self._clients:
-            node = self._nodes[self.asked]
-            self._clients[self.asked] = GuardedClient(self._system, node)
-        client = self._clients[self.asked]
-        if not client.connected and self.asked not in self._serving:
-            return Failed(f"no connection: {self.asked} is down")
+        self._chosen = self._choose()
+        if self._chosen not in self._clients:
+            node = self._nodes[self._chosen]
+            self._clients[self._chosen] = GuardedClient(self._system, node)
+        client = self._clients[self._chosen]
+        if not client.connected and self._chosen not in self._serving:
+            return Failed(f"no connection: {self._chosen} is down")
         return await client.call(call)
 
     async def close(self) -> None:

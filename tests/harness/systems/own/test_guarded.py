@@ -8,6 +8,7 @@ import threading
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from decimal import Decimal
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -392,3 +393,14 @@ async def test_a_call_that_was_given_up_does_not_acquit_a_client() -> None:
         for _ in range(FIRST_CALLS):
             await client.call(Read("x"))
         assert system.wrong is not None
+
+
+@pytest.mark.parametrize(("said", "shown"), [("n1", "n1"), ("n7", "n0"), ([], "n0")])
+async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: str) -> None:
+    theirs = Theirs()
+    vars(theirs)["asked"] = said
+    async with guarded(theirs) as system:
+        client = GuardedClient(system, replace(NODE, members={"n0": {}, "n1": {}}))
+        assert client.asked == "n0"
+        await client.call(Read("x"))
+        assert client.asked == shown
