@@ -209,7 +209,7 @@ class _Pairing:
     def _fault_ended(self, event: FaultEnded) -> None:
         began = self.faults_began.get(event.fault)
         if began is None or event.fault in self.faults_ended:
-            raise self._broken("fault", f"fault {event.fault} ended without having begun")
+            raise self._broken("fault", f"fault {event.fault} ends, but is not in progress")
         if event.time < began.time:
             raise self._broken("time", f"fault {event.fault} ended before it began")
         self.faults_ended[event.fault] = event

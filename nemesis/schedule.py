@@ -81,7 +81,8 @@ class Schedule(Struct, frozen=True, kw_only=True):
             )
         if last and step.at_ns < ended_ns:
             raise MalformedSchedule(
-                f"step {number}: at_ns: {step.at_ns} is before {ended_ns}, when the last fault ends"
+                f"step {number}: at_ns: {step.at_ns} is before {ended_ns}, when the last fault"
+                " ends; heal-all must come after that"
             )
 
     def describe(self) -> str:

@@ -115,6 +115,7 @@ class _Log:
             if not isinstance(op.outcome, Failed)
             for name in batch
         )
+        first_sent = {name: op for op, batch in reversed(self.appends) for name in batch}
         for op, gone, values in self.reads:
             for place, value in enumerate(values, start=gone):
                 name = identity(value)
@@ -139,6 +140,9 @@ class _Log:
                 if by is op and name not in attempted:
                     text = f"{describe_value(value)} is in {describe_key(self.key)}, but nobody"
                     yield self._anomaly("unexpected-entry", (op,), f"{text} appended it")
+                elif name in first_sent and op.completed < first_sent[name].invoked:
+                    text = f"{describe_value(value)} was read before it was appended"
+                    yield self._anomaly("unexpected-entry", (op, first_sent[name]), text)
 
     def wrong_batches(self) -> Iterator[Anomaly]:
         """Report batches whose entries were read only in part, or not at consecutive places."""
@@ -146,7 +150,12 @@ class _Log:
             named = [(offset, name) for offset, name in enumerate(batch) if name != EMPTY]
             # Each entry implies where its batch begins, and all must agree.
             begins = [self.places[name] - offset for offset, name in named if name in self.places]
-            if not begins or begins == [begins[0]] * len(named):
+            if not begins:
+                continue
+            # The log may have discarded the first entries before anybody read them.
+            while begins[0] >= 0 and begins[0] + named[0][0] not in self.at:
+                del named[0]
+            if begins == [begins[0]] * len(named):
                 continue
             text = f"{describe_key(self.key)} has a batch of {len(batch)} entries in several pieces"
             yield self._anomaly("torn-batch", (op,), text)

@@ -18,11 +18,12 @@ from hearsay.histories.quantities import counted
 
 _SOURCE = "Jepsen, monotonic"
 _Number = int | float
+_NIL = float("-inf")
 
 
 @dataclass(frozen=True, slots=True)
 class MonotonicChecker:
-    """Check that the numbers that clients see never decrease.  Answers of nil are left out.
+    """Check that the numbers that clients see never decrease.  Nil is less than a positive number.
 
     1. No process sees a smaller value of a key, in a read or in the answer of an increment, than it
        had seen before.  With ``realtime``, it sees no less than any process had seen in a call that
@@ -40,7 +41,7 @@ class MonotonicChecker:
         by_key, together = _seen(history, tally)
         found: list[Anomaly] = []
         for key, seen in by_key.items():
-            tally.compare(len(seen))
+            tally.compare(sum(number != _NIL for _, number in seen))
             found += _shrinking(key, seen, self.realtime)
         if not found and (cycle := _cycle(together)):
             found.append(_crossed(cycle))
@@ -69,7 +70,8 @@ def _seen(
         numbers = _numbers(kept)
         if len(numbers) > 1:
             together.append((op, numbers))
-        for key, number in numbers.items():
+        absent = {key: _NIL for key, value in kept.items() if value is None}
+        for key, number in (numbers | absent).items():
             by_key.setdefault(key, []).append((op, number))
         others = [value for key, value in kept.items() if key not in numbers]
         tally.left_out["answers of nil"] += others.count(None)
@@ -97,10 +99,10 @@ def _shrinking(key: str, seen: list[tuple[Op, _Number]], realtime: bool) -> Iter
             ended += 1
         own = of_process.get(op.process)
         for before in (own, highest):
-            if before is not None and before[1] > value:
+            if before is not None and before[1] > (0 if value == _NIL else value):
                 text = (
                     f"{describe_key(key)} was {describe_value(before[1])}, but later only "
-                    f"{describe_value(value)}"
+                    f"{describe_value(None if value == _NIL else value)}"
                 )
                 details = (describe_op(before[0]), describe_op(op))
                 yield anomaly("non-monotonic", _SOURCE, (before[0], op), text, details)

@@ -178,12 +178,10 @@ class _Log:
                 yield self._anomaly("duplicate-event", event.revisions.values(), text)
 
     def _writes(self, known: list[_Place]) -> Iterator[Anomaly]:
-        """Report writes that began after another write had ended, yet got a smaller revision."""
-        first: tuple[Op, str] | None = None  # The earliest-ending write of a later revision.
-        for revision, name in reversed(known):
-            write = self._writer(name)
-            if write is None:
-                continue
+        """Report writes that began after another write had ended, yet got no larger revision."""
+        first: tuple[Op, str] | None = None  # The earliest-ending write so far.
+        writes = [(*place, write) for place in known if (write := self._writer(place[1]))]
+        for revision, name, write in sorted(writes, key=lambda each: (-each[0], each[2].completed)):
             told = f"{self.events[name]}, which has revision {revision}"
             if first is not None and precedes(first[0], write):
                 text = f"in {self._name}, {told}, was written after {first[1]}"

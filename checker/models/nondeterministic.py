@@ -21,7 +21,8 @@ class Specification(Protocol[State]):
 
     ``step`` returns the state afterwards, a ``Choice`` of states, or why the answer cannot be
     given; ``outcome`` is None for an indeterminate call.  A specification may also have
-    ``name``, ``describe`` and ``observes_only``, as a ``Model`` does.
+    ``name``, ``describe`` and ``observes_only``, as a ``Model`` does.  With all three it is a
+    ``Model``, whose ``step`` must not return a ``Choice``.
     """
 
     @property
@@ -34,7 +35,7 @@ class Specification(Protocol[State]):
 
 def as_model(model: Model[State] | Specification[State]) -> Model[Any]:
     """Return a full model unchanged, or wrap a bare specification in ``Possibilities``."""
-    if hasattr(model, "observes_only"):
+    if all(hasattr(model, name) for name in ("name", "describe", "observes_only")):
         return cast("Model[Any]", model)
     return Possibilities(model)
 

@@ -70,8 +70,10 @@ def _violations(
     """
     name = words.key(key)
     lengths = [words.length(m) for m in words.reads(row, key)]
-    places = [int(inferred.position[version]) for version in words.writes(row, key)]
-    places = [place for place in places if place >= 0]
+    once = [version for version in words.writes(row, key) if not inferred.writes.repeated[version]]
+    # An append that nobody saw comes after all others.
+    last = len(inferred.position)
+    places = [place if place >= 0 else last for place in inferred.position[once].tolist()]
     for length in lengths:
         if length < session.read:
             what = f"which saw less of {name} than T1 had"

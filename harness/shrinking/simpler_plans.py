@@ -122,7 +122,9 @@ def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
 
 def with_seed(plan: Plan, seed: int) -> Plan:
     """Return the plan with the same calls and faults, but another seed, for the whole run."""
-    return dataclasses.replace(plan, config=replace(plan.config, seed=seed, branches={}))
+    return dataclasses.replace(
+        plan, config=replace(plan.config, seed=seed, reseeded={}, branches={})
+    )
 
 
 def _with_world(plan: Plan, **changes: Any) -> Plan:

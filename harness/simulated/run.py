@@ -15,6 +15,7 @@ from hearsay.checker.verdict import Verdict, combine
 from hearsay.harness.driver.planning import driver_of, node_names, session_timeouts
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.analysis import checks_of
+from hearsay.harness.judging.asked import checkers_of
 from hearsay.harness.judging.promises import promises_of
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.record import Script
@@ -139,7 +140,7 @@ class Simulated:
     def _checks(self, budget: Budget) -> dict[str, Callable[[], Verdict]]:
         plan = self.plan
         return checks_of(
-            workload_of(plan.config).checkers(),
+            checkers_of(plan.config),
             self.events,
             self.history(),
             self.traces,

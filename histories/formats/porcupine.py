@@ -34,6 +34,9 @@ _NUMBERED: Final = ("get", "put", "append")
 
 _UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out")
 _READS: Final = frozenset({"get", "read"})
+_WRITES: Final = frozenset({"put", "write", "set", "append"})
+_QUESTIONS: Final = _READS | {"contains", "remove", "delete", "dequeue", "pop"}
+"""Functions for which false is an answer.  For all others it means that the call failed."""
 
 
 class Operation(NamedTuple):
@@ -74,7 +77,7 @@ def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
             f=f.lower(),
             key=None if key is None else in_words(key),
             asked=None if f.lower() in _READS else _versioned(asked),
-            answered=_versioned(outputs) if f.lower() in _READS else None,
+            answered=None if f.lower() in _WRITES else _versioned(outputs),
             error=_error(outputs),
         )
 
@@ -116,6 +119,8 @@ def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> l
         answered, error = each.answered, each.error
         if f in _READS and "nokey" in error.lower():
             answered, error = None, ""
+        if answered is False and f not in _QUESTIONS:
+            error = error or "failed"
         maybe = any(word in error.lower() for word in _UNKNOWN)
         kind = "info" if maybe else "fail" if error else "ok"
         asked = HistoryEntry(
@@ -185,13 +190,17 @@ def _described(text: str, line: int) -> tuple[str, str | None, Data, Data, str]:
             value, version, error = answers
             return f, key, None, [value, _integer(version)], _error({"err": error})
         return f, key, None, answers[0] if answers else None, ""
-    error = _error({"err": answers[-1] if answers else ""})
+    answer, error = answers[-1] if answers else None, ""
+    if answer in ("true", "false"):
+        answer = answer == "true"
+    elif isinstance(answer, str) and (f not in _QUESTIONS or not told.startswith(("'", '"'))):
+        answer, error = None, _error({"err": answer})
     key = None
     if len(given) > (2 if f == "cas" else 1):
         key, *given = in_words(given[0]), *given[1:]
     if f != "cas" and len(given) == 2:
         given[1] = _integer(given[1])
-    return f, key, given[0] if len(given) == 1 else given, None, error
+    return f, key, given[0] if len(given) == 1 else given, answer, error
 
 
 def _listed(text: str) -> list[Data]:

@@ -43,7 +43,7 @@ class _TerminableKillable(Terminable, Killable, Protocol): ...
 class Terminate(NodeFault, frozen=True, tag="terminate"):
     """A fault that asks the target's processes to end (SIGTERM); undone by starting them again.
 
-    They shut down gracefully: a leader hands over its leadership first.
+    In Hearsay's own cluster, a leader first tries to hand over its leadership.
     """
 
     needs = (Terminable, Killable)

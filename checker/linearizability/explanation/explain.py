@@ -38,6 +38,7 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import (
     Acquire,
     CompareAndSet,
+    Dequeue,
     Ok,
     Read,
     Release,
@@ -301,4 +302,7 @@ class _Story:
 
 def _that(op: Op) -> str:
     """Return the word "that " if ``Acts.did`` describes the op with a whole sentence, else ""."""
-    return "that " if isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""
+    is_empty = isinstance(op.call, Dequeue) and op.outcome == Ok()
+    return (
+        "that " if is_empty or isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""
+    )

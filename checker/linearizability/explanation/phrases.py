@@ -80,6 +80,10 @@ class Acts:
     def done(self, op: Op) -> str:
         """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``."""
         match op.call:
+            case CompareAndSet(expected=expected) if isinstance(op.outcome, Ok) and not same(
+                op.outcome.values[0], expected
+            ):
+                return f"process {op.process} had found {describe_seen(op)}"
             case Write(value=value) | CompareAndSet(replacement=value):
                 return f"{describe_value(value)} had been written"
             case Read():

@@ -89,7 +89,8 @@ class _Key:
         self._kind, self._outcome = rows.kinds("read", "write", "append"), rows.outcome
         self._rows = [row for row in range(*rows.span(key)) if rows.outcome[row] != FAILED]
         said = np.where(self._kind == _READ, rows.result, rows.argument)
-        self._text = {row: rows.values[said[row]] or "" for row in self._rows if said[row] >= 0}
+        values = {row: rows.values[said[row]] for row in self._rows if said[row] >= 0}
+        self._text = {row: "" if value is None else value for row, value in values.items()}
         self._makers: tuple[dict[Value, int], ...] = ({}, {}, {})
         for row in self._rows:
             made = self._makers[self._kind[row]]
@@ -105,6 +106,8 @@ class _Key:
             isinstance(text, str) for text in self._text.values()
         ):
             return _FOREIGN
+        if any(self._initial.endswith(str(piece)) for piece in self._makers[_APPEND]):
+            return _AMBIGUOUS  # An append is empty, or may produce the initial text again.
         for row in self._rows:
             if self._kind[row] == _READ and self._outcome[row] == OK:
                 problem = self._explain(str(self._text[row]), row)

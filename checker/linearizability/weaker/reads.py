@@ -7,7 +7,7 @@ some write B has ended that began after A ended.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import accumulate
 from typing import Final
@@ -163,15 +163,16 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
             if problem:
                 anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
                 break
-    return concluded(anomalies, _without(free, "reads that may see anything", history))
+    return concluded(anomalies, _without({"reads that may see anything": free}, history))
 
 
-def _without(count: int, reason: str, history: History) -> Observations:
-    """Return the observations in ``history``, minus ``count`` that the condition exempts."""
+def _without(exempt: Mapping[str, int], history: History) -> Observations:
+    """Return the observations in ``history``, minus those that ``exempt`` counts by reason."""
     observed = answers_in(history)
-    if not count:
+    left_out = tuple((reason, count) for reason, count in exempt.items() if count)
+    if not left_out:
         return observed
-    return replace(observed, used=observed.used - count, left_out=((reason, count),))
+    return replace(observed, used=observed.used - sum(exempt.values()), left_out=left_out)
 
 
 def monotonic_reads(history: History, model: ValueModel) -> Verdict:
@@ -181,12 +182,15 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
     written only once and the process has already seen B replace it.
     """
     anomalies: list[Anomaly] = []
-    first = 0
+    first = unwritten = 0
     for key, part in history.by_key().items():
         writes = RegisterWrites(part.ops, model)
         newest: dict[int, _Newest] = {}
         for op in part.ops:
             if writes.seen(op) is None:
+                continue
+            if writes.fresh_until(op) is None:
+                unwritten += observes(op.call, op.outcome)
                 continue
             first += op.process not in newest and observes(op.call, op.outcome)
             before = _step_back(writes, newest.setdefault(op.process, _Newest()), op)
@@ -194,7 +198,8 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
                 problem = f"the same process had seen a later value: {describe_op(before)}"
                 anomalies.append(_anomaly(key, op, [before], problem, "monotonic reads"))
                 break
-    return concluded(anomalies, _without(first, "first reads of a process", history))
+    exempt = {"first reads of a process": first, "reads of values that nobody wrote": unwritten}
+    return concluded(anomalies, _without(exempt, history))
 
 
 def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
@@ -207,14 +212,14 @@ def _step_back(writes: RegisterWrites, newest: _Newest, op: Op) -> Op | None:
     once = len(sources) + writes.is_initial(op) == 1
     if once and value in newest.left:
         return newest.left[value]
-    if not sources and not writes.is_initial(op):
-        return None
     last_end = max([source.completed for source in sources], default=_START)
     if newest.by is not None and last_end < newest.began:
         return newest.by
     if newest.present is not None and newest.present != value:
         newest.left.setdefault(newest.present, op)
     installed = writes.installed(op)
+    if installed is not None:
+        newest.left.setdefault(value, op)
     newest.present = value if installed is None else installed
     began = min([source.invoked for source in sources], default=_START)
     if not writes.is_initial(op) and began > newest.began:

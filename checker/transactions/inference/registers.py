@@ -271,7 +271,9 @@ def _touches(inferred: Inferred) -> Iterator[_Touch]:
                     versions + key if empty else int(columns.seen[start])
                 )
         for key, slots in ends.items():
-            yield _Touch(int(txn), key, slots[0], slots[-1])
+            # A value that was written twice has no single place in the order.
+            if once := [slot for slot in slots if slot >= versions or not writes.repeated[slot]]:
+                yield _Touch(int(txn), key, once[0], once[-1])
 
 
 def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:

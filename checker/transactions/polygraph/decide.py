@@ -62,6 +62,9 @@ DEMANDS: Final[Mapping[str, Demand]] = {
 }
 """The demands of each model, weaker models first."""
 
+_OF_SESSIONS: Final = implied_by("causal")
+"""Causal consistency and the session guarantees.  The latter are checked directly only on lists."""
+
 _ANY_ORDER: Final = frozenset(
     f"{strong}read-{what}committed"
     for strong in ("", "strong-session-", "strong-")
@@ -109,6 +112,8 @@ class Orders:
 
     def answer(self, model: str) -> Solution:
         """Return whether the transactions have the order that ``model`` demands."""
+        if self._lists and model in _OF_SESSIONS and self._inferred.unordered.any():
+            return Solution.OPEN  # These models allow lists to diverge, but their checks do not.
         if model in DEMANDS:
             return self._demanded(model)
         if model in self.known:
@@ -169,7 +174,7 @@ class Orders:
 
     def _cycles_tell_of(self, model: str) -> bool:
         """Return whether cycles alone decide ``model``, which has no entry in ``DEMANDS``."""
-        if model in UNTESTED:
+        if model in UNTESTED or (model in _OF_SESSIONS and not self._lists):
             return False
         if self._lists and "update-atomic" not in implied_by(model):
             return True

@@ -40,7 +40,7 @@ class Sets(Objects):
                     raise Unreadable(
                         f"a read of a set must answer a collection, not {in_edn(told)}", answered
                     )
-                return NIL if told is None else Ok((elements(told),))
+                return _collection(told, self.nil_is_absent)
             case Remove():
                 return Ok((told if isinstance(told, bool) else True,))
             case Contains():
@@ -70,7 +70,7 @@ class Lists(Objects):
     def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if not isinstance(call, Read):
             return Ok()
-        return NIL if told is None else Ok((elements(told),))
+        return _collection(told, self.nil_is_absent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,3 +114,10 @@ class Queues(Objects):
 
     def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         return Ok((scalar(told),)) if isinstance(call, Dequeue) and told is not None else Ok()
+
+
+def _collection(told: Data, nil_is_absent: bool) -> Ok | LeftOut:
+    """Return the outcome of a read that answered ``told`` for a whole set or list."""
+    if told is None:
+        return Ok(((),)) if nil_is_absent else NIL
+    return Ok((elements(told),))

@@ -51,7 +51,7 @@ class Counters(Objects):
             # If the invocation has a number, the answer only repeats it: it is not the sum.
             return Ok((told,)) if asked is None and is_integer(told) else Ok()
         if told is None:
-            return NIL
+            return Ok((None,)) if self.nil_is_absent else NIL
         return Ok((scalar(told),)) if is_integer(told) else NO_SUM
 
 

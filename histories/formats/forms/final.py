@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Self
 
-from hearsay.histories.call import Ok
+from hearsay.histories.call import Increment, Ok
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Exchange, Form, LeftOut, Reading, Vocabulary
 
@@ -35,7 +35,12 @@ class FinalReads:
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         final = not self.marked or asked.final or (answered is not None and answered.final)
         for reading in self.form.read(asked, answered):
-            yield reading if final or not _has_answered(reading) else EARLY
+            if final or not _has_answered(reading):
+                yield reading
+            elif isinstance(reading, Exchange) and isinstance(reading.call, Increment):
+                yield Exchange(reading.call, Ok())  # It counts, but the sum it saw may be stale.
+            else:
+                yield EARLY
 
 
 def _has_answered(reading: Reading) -> bool:

@@ -49,6 +49,9 @@ class Presence(Snapshots):
             key, value = form.split(entry)
             if entry.f in ("write", "insert", "add") and entry.type == "invoke":
                 written.setdefault(key, {})[_register(key, value)] = None
+            elif entry.f in ("read", "get") and isinstance(value, list):
+                # Keep values that nobody wrote, too, so that the checker can report them.
+                written.setdefault(key, {}).update((_register(key, each), None) for each in value)
         return replace(form, written=written)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:

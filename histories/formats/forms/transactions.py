@@ -56,6 +56,9 @@ class Transactions:
             if usual is not None:
                 return (usual,)
         micro = tuple(self._step(step, asked) for step in self._steps(asked))
+        if answered is not None and answered.type == "ok" and answered.value is None:
+            # What it read is unknown, but its writes took effect.
+            micro = tuple(step for step in micro if type(step) is not Read) or micro
         return (Exchange(Txn(STORE, micro), self._outcome(micro, answered)),)
 
     def _outcome(self, micro: tuple[Micro, ...], answered: HistoryEntry | None) -> Outcome:
@@ -63,7 +66,6 @@ class Transactions:
             return unanswered(answered)
         reads = any(type(step) is Read for step in micro)
         if answered.value is None:
-            # It took effect, but what it read is unknown: this is treated like an unknown outcome.
             return Indeterminate("the answer does not say what was read") if reads else Ok()
         steps = self._steps(answered)
         if tuple(self._step(step, answered) for step in steps) != micro:

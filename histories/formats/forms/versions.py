@@ -67,7 +67,8 @@ class Versions(Objects):
         if isinstance(call, Put):
             if "maybe" in error:
                 return Exchange(call, Ok())
-            if "version" in error or "nokey" in error:
+            mismatch = "errversion" if answered.type == "info" else "version"
+            if mismatch in error or "nokey" in error:
                 return Exchange(call, Ok((False,)))
             refused = answered.type != "ok"
             return Exchange(call, unanswered(answered) if refused else Ok((True,)))

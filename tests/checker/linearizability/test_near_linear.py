@@ -179,3 +179,10 @@ def test_priorities_that_are_digits_are_ordered_as_text(first: str, expected: ty
     puts = '0: enqueue q "9": ok [0, 1]\n0: enqueue q "10": ok [2, 3]\n'
     history = parse_history(f"{puts}0: dequeue q -> {first} [4, 5]")
     assert isinstance(dispatch(history.columns(), "priority-queue"), expected)
+
+
+def test_appends_may_produce_the_initial_text_again() -> None:
+    history = parse_history(
+        '0: write x "a" [0, 1]\n0: append x "b" [2, 3]\n0: read x -> "ab" [4, 5]'
+    )
+    assert not isinstance(dispatch(history.columns(), "kv", "ab"), Clash)
