@@ -83,7 +83,7 @@ def with_beginning(
         )
         for at, op in enumerate(history.ops)
     )
-    return replace(history, ops=(*first, *rest))
+    return replace(history, ops=(*first, *rest), initial_process=process)
 
 
 def _filling(contents: Mapping[str, Value], functions: frozenset[str]) -> Iterator[tuple[Call, Ok]]:
@@ -209,17 +209,19 @@ def tells_only_beginning(history: History) -> bool:
 def _parts(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
     """Yield the steps of an operation, each with its answer, ``None`` if it has none.
 
-    Reads of keys that the same transaction writes are left out.
+    Reads of keys that the same transaction has overwritten are left out.
     """
     values = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
     if not isinstance(op.call, Txn):
         yield op.call, next(values, None)
         return
-    own = {step.key for step in op.call.micro if not isinstance(step, Read | Poll)}
+    overwritten: set[str] = set()
     for step in op.call.micro:
         answer = next(values, None) if isinstance(step, Read | Poll | Send) else None
-        if not isinstance(step, Read | Poll) or step.key not in own:
+        if not isinstance(step, Read) or step.key not in overwritten:
             yield step, answer
+        if isinstance(step, Write):
+            overwritten.add(step.key)
 
 
 @dataclass(slots=True)

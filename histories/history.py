@@ -65,11 +65,14 @@ class History:
     ``last_reads_from`` is when clients began their final reads, after all faults were
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
     one of our runs: then all reads count as final.
+
+    ``initial_process`` is the process that ``with_beginning`` added to write the initial contents.
     """
 
     ops: tuple[Op, ...] | LazyOps
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  It is a number.
+    initial_process: ProcessId | None = None
 
     @classmethod
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:

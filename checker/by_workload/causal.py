@@ -41,6 +41,11 @@ class CausalChecker:
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
         order = _Order()
         for op in history.ops:
+            if not isinstance(op.call, Read | Write) and not isinstance(op.outcome, Failed):
+                return Inconclusive(
+                    Cause.INCOMPLETE_EVIDENCE,
+                    f"this check knows only reads and writes, not {describe_op(op)}",
+                )
             if (repeated := order.take(op)) is not None:
                 return Inconclusive(
                     Cause.INCOMPLETE_EVIDENCE,
@@ -52,7 +57,7 @@ class CausalChecker:
         if rest:
             found.append(order.cycle(rest))
         else:
-            found += order.overwritten(past)
+            found += order.overwritten(past, history.initial_process)
         tally = Tally("reads that saw a value")
         tally.used = sum(observes(op.call, op.outcome) for op in order.ops)
         writes = sum(isinstance(op.call, Write) for op in order.ops)
@@ -175,8 +180,11 @@ class _Order:
             map(describe_op, found),
         )
 
-    def overwritten(self, past: Int64s) -> Iterator[Anomaly]:
-        """Yield an anomaly for each read of a value that was overwritten in its causal past."""
+    def overwritten(self, past: Int64s, initial: int | None) -> Iterator[Anomaly]:
+        """Yield an anomaly for each read of a value that was overwritten in its causal past.
+
+        The writes of the process ``initial`` precede all others.
+        """
         for number, op in enumerate(self.ops):
             if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
                 continue
@@ -189,7 +197,11 @@ class _Order:
                     continue
                 other = self.numbers[process, places[known - 1]]
                 if seen == _NOBODY or (
-                    other != seen and past[other, self.process[seen]] > self.place[seen]
+                    other != seen
+                    and (
+                        self.ops[seen].process == initial
+                        or past[other, self.process[seen]] > self.place[seen]
+                    )
                 ):
                     yield self._overwritten(op, other, seen)
                     break

@@ -10,7 +10,7 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
-from hearsay.histories.call import Failed, Increment, Ok, Read, Value, observes
+from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op
@@ -58,6 +58,9 @@ class CounterChecker:
 def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
     """Return the answers to check: the last final read in a Hearsay run, otherwise all of them."""
     answers = list(_answers(part))
+    tally.left_out["reads of several counters at once"] += sum(
+        isinstance(op.call, Txn) and isinstance(op.outcome, Ok) for op in part.ops
+    )
     if not part.last_reads_from:
         return answers
     reads = [answer for answer in answers if isinstance(answer.op.call, Read)]

@@ -102,7 +102,9 @@ def _take(op: Op, logs: dict[str, _Log]) -> None:
                 act.start = act.start if act.polls else start
                 for offset, value in zip(shown[::2], shown[1::2], strict=True):
                     act.polls.append(_Placed(_offset(offset), identity(value)))
-                    log.message(value).polled = log.message(value).polled or op
+                    message = log.message(value)
+                    if message.polled is None or op.completed < message.polled.completed:
+                        message.polled = op
             case _:
                 pass
     if not isinstance(op.outcome, Failed):

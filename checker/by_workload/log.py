@@ -58,7 +58,7 @@ class LogChecker:
             found += log.wrong_batches()
             tally.used += len(log.places) + len(log.empty)
             lost, of_unknown_fate = log.lost_or_late()
-            found += lost
+            found += lost or log.lost_empty()
             unread += of_unknown_fate
         if unread and not found:
             return Inconclusive(
@@ -90,6 +90,8 @@ class _Log:
 
     def take(self, op: Op, tally: Tally) -> None:
         match op.call:
+            case Txn() if isinstance(op.outcome, Failed):
+                pass
             case Txn(micro=micro):
                 batch = tuple(identity(step.element) for step in micro if isinstance(step, Append))
                 self.appends.append((op, batch))
@@ -109,12 +111,7 @@ class _Log:
 
         This also fills ``at``, ``places`` and ``empty``.
         """
-        attempted = Counter(
-            name
-            for op, batch in self.appends
-            if not isinstance(op.outcome, Failed)
-            for name in batch
-        )
+        attempted = Counter(name for _, batch in self.appends for name in batch)
         first_sent = {name: op for op, batch in reversed(self.appends) for name in batch}
         for op, gone, values in self.reads:
             for place, value in enumerate(values, start=gone):
@@ -210,6 +207,20 @@ class _Log:
         rest = acknowledged[ended:]
         unseen = [op for op, batch in rest if not any(name in self.places for name in batch)]
         return found, len(missing) + len(unseen)
+
+    def lost_empty(self) -> Iterator[Anomaly]:
+        """Report if fewer empty entries were read than must precede an entry that was read."""
+        end = self._end
+        read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]
+        due = [
+            op
+            for op, batch in self.appends
+            if read and op.completed < read[-1].invoked
+            for _ in range(batch.count(EMPTY))
+        ]
+        if len(due) > len(self.empty):
+            text = f"{describe_key(self.key)} has too few entries without content"
+            yield self._anomaly("lost-entry", (*due, read[-1]), text)
 
     def _lost(self, op: Op, later: Op) -> Anomaly:
         text = (

@@ -58,7 +58,7 @@ def _seen(
     seen: list[tuple[Op, dict[str, Value]]] = []
     for op in history.ops:
         if isinstance(op.call, Increment) and isinstance(op.outcome, Ok):
-            seen += [(op, {op.call.key: value}) for value in op.outcome.values]
+            seen += [(op, {op.call.key: value}) for value in op.outcome.values if value is not None]
     for op, pairs in snapshots(history, tally):
         if (answers := by_key_of(pairs, tally)) is not None:
             seen.append((op, answers))

@@ -157,12 +157,10 @@ class _Writes:
         self.of: dict[_Name, Op] = {}
         self._acknowledged: dict[str, list[tuple[_Name, Op]]] = {}
         for op in history.ops:
-            name = _written(op.call)
-            if name is None or isinstance(op.outcome, Failed):
-                continue
-            self.of.setdefault(name, op)
-            if isinstance(op.outcome, Ok):
-                self._acknowledged.setdefault(name[0], []).append((name, op))
+            for name in () if isinstance(op.outcome, Failed) else _written(op.call):
+                self.of.setdefault(name, op)
+                if isinstance(op.outcome, Ok):
+                    self._acknowledged.setdefault(name[0], []).append((name, op))
 
     def missed(self, latest: Op, seen: set[_Name], asked: KeysRead) -> Op | None:
         """Return a write that ended before ``latest`` began, but that a read missed, if any.
@@ -188,14 +186,14 @@ class KeysRead(NamedTuple):
     all_values: bool
 
 
-def _written(call: Call) -> _Name | None:
+def _written(call: Call) -> list[_Name]:
     match call:
-        case Write(key=key, value=value) | Txn(micro=(Write(key=key, value=value),)):
-            return key, identity(value)
-        case Add(key=key, element=value) | Append(key=key, element=value):
-            return key, identity(value)
+        case Write(value=value) | Add(element=value) | Append(element=value):
+            return [(call.key, identity(value))]
+        case Txn(micro=micro):
+            return [(step.key, identity(step.value)) for step in micro if isinstance(step, Write)]
         case _:
-            return None
+            return []
 
 
 def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], KeysRead]]:

@@ -103,8 +103,6 @@ def _repeated(appends: Sequence[_Appended]) -> Op | None:
     """Return an append whose element may also have been appended by another operation."""
     names: set[Hashable] = set()
     for append in appends:
-        if isinstance(append.op.outcome, Failed):
-            continue
         if append.name in names:
             return append.op
         names.add(append.name)
@@ -137,7 +135,7 @@ def _broken_by_reads(
                         break
                 if session.read is None or len(names) > len(session.read[1]):
                     session.read = op, names
-            case Append(element=element):
+            case Append(element=element) if not isinstance(op.outcome, Failed):
                 name = identity(element)
                 appends.append(_Appended(op, name, session.read, tuple(session.appended)))
                 if isinstance(op.outcome, Ok):
@@ -175,8 +173,7 @@ def _not_appended_once(
     """Yield (kind, evidence) for each read that shows an element twice, or one not yet appended."""
     begun: dict[Hashable, Nanos] = {}
     for append in appends:
-        if not isinstance(append.op.outcome, Failed):
-            begun.setdefault(append.name, append.op.invoked)
+        begun.setdefault(append.name, append.op.invoked)
     for op, names in reads:
         if any(begun.get(name, FOREVER) > op.completed for name in names):
             yield "unexpected-element", (op,)

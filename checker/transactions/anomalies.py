@@ -204,24 +204,73 @@ def _headline(cycle: Cycle, words: Words) -> str:
     return f"{sentence} ({words.processes(*(step.src for step in cycle.steps))}{where})"
 
 
-def vanishing(findings: Iterable[Finding], words: Words) -> Iterator[Finding]:
-    """Yield an ``observed-transaction-vanishes`` finding for each fractured read that is one.
+def vanishing(
+    inferred: Inferred, words: Words, rows: Iterable[int], known: Iterable[Finding], *, lists: bool
+) -> Iterator[Finding]:
+    """Yield a finding for each reader that saw a write of a transaction, and later missed one.
 
-    That is the case if the reader first saw a write of a transaction, and later missed another.
+    ``rows`` are the transactions on cycles. A fractured read in ``known`` lends its evidence.
     """
-    for finding in findings:
-        if finding.kind != "fractured-read":
-            continue
-        *_, seen, missed = finding.steps
-        if min(words.every_read(missed.src, seen.key)) < max(words.reads(missed.src, missed.key)):
-            yield replace(
-                finding,
-                kind="observed-transaction-vanishes",
-                sentence=f"{_TITLES['observed-transaction-vanishes']}: "
-                f"T{len(finding.steps)} read {words.key(seen.key)}, then {words.key(missed.key)}",
-                headline=f"{words.processes(missed.src)} saw a transaction when it read "
-                f"{words.key(seen.key)}, and no more when it read {words.key(missed.key)}",
-            )
+    kind, columns = "observed-transaction-vanishes", inferred.columns
+    cyclic = dict.fromkeys(rows)
+    fractured = {(f.steps[-2], f.steps[-1].key): f for f in known if f.kind == "fractured-read"}
+
+    for row in cyclic:
+        observed: dict[int, int] = {}  # For each writer seen so far, the key that showed it.
+        for m in words.micro_of(row):
+            if columns.f[m] != READ:
+                continue
+            key = int(columns.key[m])
+            gone = [
+                w
+                for w in observed
+                if inferred.external[m] and _misses(inferred, words, m, w, lists)
+            ]
+            if gone:
+                pair = gone[0], row
+                saw = Step(src=gone[0], dst=row, kind=WR, key=observed[gone[0]])
+                shown = fractured.get((saw, key)) or Finding(
+                    kind=kind, txns=pair, sentence="", details=tuple(words.named(pair))
+                )
+                one, other = words.key(saw.key), words.key(key)
+                yield replace(
+                    shown,
+                    kind=kind,
+                    sentence=f"{_TITLES[kind]}: T{len(shown.txns)} read {one}, then {other}",
+                    headline=f"{words.processes(row)} saw a transaction when it read {one}, "
+                    f"and no more when it read {other}",
+                )
+                break
+            writers = (_writer(inferred, version) for version in reversed(words.seen_by(m)))
+            writer = next((w for w in writers if w != row), -1)
+            if writer in cyclic:
+                observed.setdefault(writer, key)
+
+
+def _writer(inferred: Inferred, version: int) -> int:
+    """Return the transaction that wrote ``version``, or -1 unless there is exactly one."""
+    writes = inferred.writes
+    if version < 0 or writes.repeated[version] or writes.writer[version] < 0:
+        return -1
+    return int(writes.txn_of[writes.writer[version]])
+
+
+def _misses(inferred: Inferred, words: Words, m: int, writer: int, lists: bool) -> bool:
+    """Return whether the read ``m`` certainly saw its key as it was before ``writer`` wrote it."""
+    key, seen = int(inferred.columns.key[m]), words.last_seen(m)
+    made = words.writes(writer, key)
+    if not made or (seen >= 0 and inferred.writes.repeated[seen]):
+        return False
+    if lists or seen < 0:
+        return made[-1] not in words.seen_by(m)
+    # Go back through the register's versions, as long as each writer had read the one before.
+    passed = {-1, _writer(inferred, seen)}
+    while writer not in passed and (reads := words.reads(writer, key)):
+        passed.add(writer)
+        if (replaced := words.last_seen(reads[-1])) == seen:
+            return True
+        writer = _writer(inferred, replaced)
+    return False
 
 
 def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:

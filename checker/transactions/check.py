@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from hashlib import blake2b
+from itertools import islice
 from typing import Final
 
 import numpy as np
@@ -33,7 +34,7 @@ from hearsay.checker.transactions.checker import (
     HistoryKind,
     KeyAssumptions,
 )
-from hearsay.checker.transactions.cycles.find import find_cycles
+from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import on_cycles
 from hearsay.checker.transactions.cycles.telling import told
 from hearsay.checker.transactions.inference.base import Inferred, distinct
@@ -210,9 +211,10 @@ def _judged(
     words = Words(inferred, lists=kind.lists)
     cyclic = on_cycles(graph)
     simple = list(without_cycles(inferred, words))
+    ends = distinct(graph.src[cyclic])
+    rows = ends[ends < graph.txns]
     if kind.lists:
-        ends = distinct(graph.src[cyclic])
-        simple += broken_guarantees(inferred, words, map(int, ends[ends < graph.txns]))
+        simple += broken_guarantees(inferred, words, rows.tolist())
     cycles = find_cycles(
         graph,
         cyclic,
@@ -222,7 +224,9 @@ def _judged(
         deadline=budget.deadline,
     )
     findings = [*simple, *(of_cycle(cycle, words) for cycle in told(cycles.found, columns))]
-    findings += vanishing(findings, words)
+    if any(finding.kind == "fractured-read" for finding in findings):
+        vanished = vanishing(inferred, words, rows.tolist(), tuple(findings), lists=kind.lists)
+        findings += islice(vanished, EXAMPLES_MAX)
     broken = ruled_out_by(finding.kind for finding in findings)
     # A read of a register that is wrong by itself says nothing about the order of transactions.
     without = broken if kind.lists else ruled_out_by(cycle.name for cycle in cycles.found)

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from hearsay.checker.transactions.anomalies import Finding
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.words import Words
+from hearsay.histories.txn_columns import OK
 
 _NOBODY = -1
 
@@ -69,7 +70,8 @@ def _violations(
     Each item is (the guarantee, the earlier transaction involved, a phrase on what is wrong).
     """
     name = words.key(key)
-    lengths = [words.length(m) for m in words.reads(row, key)]
+    reads = words.every_read(row, key) if inferred.columns.outcome[row] == OK else []
+    lengths = [words.length(m) for m in reads]
     once = [version for version in words.writes(row, key) if not inferred.writes.repeated[version]]
     # An append that nobody saw comes after all others.
     last = len(inferred.position)

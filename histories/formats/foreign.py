@@ -35,7 +35,7 @@ def read_foreign(
         return assemble(
             _entries(Documents(source, usual), format_, jepsen, progress),
             form,
-            nemesis=jepsen.nemesis,
+            nemesis=jepsen.in_one_unit(jepsen.nemesis),
             nil_is_absent=format_.startswith("porcupine"),
             in_order=format_ not in _WITHOUT_ORDER,
         )
@@ -66,7 +66,7 @@ def _entries(
             maps = _log(source, format_).maps(progress)
         case _:
             maps = documents.maps(progress)
-    return numbered(list(jepsen.entries(maps)))
+    return numbered(jepsen.in_one_unit(list(jepsen.entries(maps))))
 
 
 def _log(source: TextFile, format_: str) -> LogFile:

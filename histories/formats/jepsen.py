@@ -41,11 +41,13 @@ class Jepsen:
         renamed: Maps function names in the file to the names to use instead.
         clients: Maps the name of each client without a number to a temporary negative number.
         nemesis: The entries of the nemesis that were read so far.
+        fractional: The numbers of the entries whose time had a fraction, and so was in seconds.
     """
 
     renamed: Mapping[str, str]
     clients: dict[str, int] = field(default_factory=dict)
     nemesis: list[HistoryEntry] = field(default_factory=list)
+    fractional: set[int] = field(default_factory=set)
 
     def entries(self, maps: Iterable[tuple[int, Data]]) -> Iterator[HistoryEntry]:
         """Yield the entries of clients; add those of the nemesis to ``nemesis``.
@@ -68,6 +70,8 @@ class Jepsen:
                 )
             get = entry.get
             process, kind, f, time, key = map(get, _FIELDS)
+            if type(time) is float and time % 1 > 0:
+                self.fractional.add(number)
             if type(process) is not int or not 0 <= process <= PROCESS_MAX:
                 if process == NEMESIS:
                     self.nemesis.append(_by_nemesis(number, entry))
@@ -89,6 +93,17 @@ class Jepsen:
                 time=time if type(time) is int else _nanoseconds(time),
                 final=get("final?") is True,
             )
+
+    def in_one_unit(self, entries: list[HistoryEntry]) -> list[HistoryEntry]:
+        """Convert whole times from seconds, too, if any time in the file had a fraction."""
+        if not self.fractional:
+            return entries
+        return [
+            entry
+            if entry.time is None or entry.number in self.fractional
+            else replace(entry, time=entry.time * 10**9)
+            for entry in entries
+        ]
 
     def _client(self, entry: Mapping[Data, Data], number: int) -> int:
         """Return the number of a client whose entry does not give it as a plain integer.

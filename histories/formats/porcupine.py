@@ -32,10 +32,14 @@ _WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
 _NUMBERED: Final = ("get", "put", "append")
 """The functions that the numbers 0, 1 and 2 stand for in the models of MIT's course 6.5840."""
 
-_UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out")
+_UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
+_REFUSAL: Final = re.compile(r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject")
+"""Errors that prove that a call had no effect.  After any other error its outcome is unknown."""
 _READS: Final = frozenset({"get", "read"})
 _WRITES: Final = frozenset({"put", "write", "set", "append"})
-_QUESTIONS: Final = _READS | {"contains", "remove", "delete", "dequeue", "pop"}
+_LOOKUPS: Final = frozenset({"contains", "remove", "delete"})
+_TAKES: Final = frozenset({"dequeue", "pop"})
+_QUESTIONS: Final = _READS | _LOOKUPS | _TAKES
 """Functions for which false is an answer.  For all others it means that the call failed."""
 
 
@@ -77,7 +81,7 @@ def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
             f=f.lower(),
             key=None if key is None else in_words(key),
             asked=None if f.lower() in _READS else _versioned(asked),
-            answered=None if f.lower() in _WRITES else _versioned(outputs),
+            answered=_answer(f.lower(), outputs),
             error=_error(outputs),
         )
 
@@ -121,8 +125,8 @@ def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> l
             answered, error = None, ""
         if answered is False and f not in _QUESTIONS:
             error = error or "failed"
-        maybe = any(word in error.lower() for word in _UNKNOWN)
-        kind = "info" if maybe else "fail" if error else "ok"
+        refused = _REFUSAL.search(error.lower()) and not any(w in error.lower() for w in _UNKNOWN)
+        kind = "fail" if refused else "info" if error else "ok"
         asked = HistoryEntry(
             number=each.number,
             process=process,
@@ -168,6 +172,14 @@ def _versioned(fields: Mapping[str, Data]) -> Data:
     return value if version is None else [value, version]
 
 
+def _answer(f: str, outputs: Mapping[str, Data]) -> Data:
+    """Return the answer in the Output of a call of ``f``; a write can only answer false."""
+    if f in _LOOKUPS:
+        return _first(outputs, "found", "exists", "value", "v", "val")
+    answer = _versioned(outputs)
+    return None if f in _WRITES and answer is not False else answer
+
+
 def _error(outputs: Mapping[str, Data]) -> str:
     if outputs.get("unknown") is True:
         return "unknown"
@@ -189,14 +201,16 @@ def _described(text: str, line: int) -> tuple[str, str | None, Data, Data, str]:
         if len(answers) == 3:  # A value, its version and an error.
             value, version, error = answers
             return f, key, None, [value, _integer(version)], _error({"err": error})
-        return f, key, None, answers[0] if answers else None, ""
+        return f, key, None, answers[0] if answers else None, told if told in _UNKNOWN else ""
     answer, error = answers[-1] if answers else None, ""
     if answer in ("true", "false"):
         answer = answer == "true"
-    elif isinstance(answer, str) and (f not in _QUESTIONS or not told.startswith(("'", '"'))):
+    elif f in _TAKES and told == "empty":
+        answer = None
+    elif isinstance(answer, str) and (told[0] not in "'\"" or answer.startswith("Err")):
         answer, error = None, _error({"err": answer})
     key = None
-    if len(given) > (2 if f == "cas" else 1):
+    if len(given) > (2 if f == "cas" else 0 if f in _TAKES else 1):
         key, *given = in_words(given[0]), *given[1:]
     if f != "cas" and len(given) == 2:
         given[1] = _integer(given[1])

@@ -137,6 +137,15 @@ WRITE_CONFLICT: Final = CycleClass(
     accepts=(0, 1),
     per_key=True,
 )
+G_CURSOR: Final = CycleClass(
+    # The reader missed a version, and then overwrote it.
+    name="G-cursor",
+    first=RW,
+    steps=({SAME_KEY: 0},),
+    extra=(-1,),
+    accepts=(0,),
+    per_key=True,
+)
 CAUSAL_VIOLATION: Final = CycleClass(
     # The reader missed a version whose writer is in its causal past.
     name="causal-violation",

@@ -24,6 +24,7 @@ from hearsay.checker.transactions.cycles.classes import (
     G0,
     G1C,
     G2_ITEM,
+    G_CURSOR,
     G_NONADJACENT,
     G_SINGLE,
     G_UPDATE,
@@ -212,7 +213,7 @@ class _Hunt:
     def patterns(self) -> None:
         """Find the anomalies of consistency models that Adya's classes do not tell apart."""
         region = self._region
-        for kind in (FRACTURED_READ, WRITE_CONFLICT, CAUSAL_VIOLATION):
+        for kind in (FRACTURED_READ, G_CURSOR, WRITE_CONFLICT, CAUSAL_VIOLATION):
             if kind is FRACTURED_READ or self._tells_more(kind):
                 self._search(kind, "", self._single, proven=False)
         if self._tells_more(PREFIX_VIOLATION):

@@ -65,6 +65,11 @@ DEMANDS: Final[Mapping[str, Demand]] = {
 _OF_SESSIONS: Final = implied_by("causal")
 """Causal consistency and the session guarantees.  The latter are checked directly only on lists."""
 
+_NO_CYCLES: Final = frozenset(
+    {"view-serializable", "monotonic-view", "monotonic-snapshot-read", "pram"}
+)
+"""Models that forbid more than the cycles which are known to rule them out."""
+
 _ANY_ORDER: Final = frozenset(
     f"{strong}read-{what}committed"
     for strong in ("", "strong-session-", "strong-")
@@ -174,7 +179,7 @@ class Orders:
 
     def _cycles_tell_of(self, model: str) -> bool:
         """Return whether cycles alone decide ``model``, which has no entry in ``DEMANDS``."""
-        if model in UNTESTED or (model in _OF_SESSIONS and not self._lists):
+        if model in UNTESTED | _NO_CYCLES or (model in _OF_SESSIONS and not self._lists):
             return False
         if self._lists and "update-atomic" not in implied_by(model):
             return True

@@ -47,7 +47,7 @@ class Presence(Snapshots):
         written: dict[str, dict[str, None]] = {}
         for entry in entries:
             key, value = form.split(entry)
-            if entry.f in ("write", "insert", "add") and entry.type == "invoke":
+            if entry.f in ("write", "insert", "add") and value is not None:
                 written.setdefault(key, {})[_register(key, value)] = None
             elif entry.f in ("read", "get") and isinstance(value, list):
                 # Keep values that nobody wrote, too, so that the checker can report them.
