@@ -167,14 +167,13 @@ def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -
 def _writers(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) -> tuple[int, ...]:
     """Return the writes that a read may have seen, the likeliest first.
 
-    A transaction that had just written the value itself saw its own write. Otherwise the likeliest
+    A transaction that had already written the value itself saw its own write. Otherwise the likeliest
     write is the one that was completed closest to the end of the read.
     """
     own = txn_of[read]
-    before = [m for m in range(int(columns.offset[own]), read) if columns.argument[m] >= 0]
-    held = next((m for m in reversed(before) if columns.key[m] == columns.key[read]), None)
-    if held is not None and held in made:
-        return (held,)
+    for m in reversed(range(int(columns.offset[own]), read)):
+        if columns.argument[m] == columns.argument[made[0]]:
+            return (m,)
     ended = int(columns.completed[own])
     if len(made) > 2 * _NEAR_MAX:
         near = bisect(made, ended, key=lambda m: int(columns.completed[txn_of[m]]))

@@ -54,6 +54,11 @@ def test_five_appends_of_one_value_are_told_apart() -> None:
     assert not with_repeated_values(range(1266, 1267), lists=True)["undecided"]
 
 
+def test_a_read_may_see_an_own_write_that_is_not_the_latest() -> None:
+    counts = with_repeated_values(range(11410, 11411), lists=False)
+    assert counts["strong-session-read-committed: kept"]
+
+
 def test_every_level_is_judged_as_its_formula_says(depth: int) -> None:
     counts = against_definitions(range(400 * depth))
     assert counts["histories"] > 200 * depth
