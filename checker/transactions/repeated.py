@@ -167,8 +167,8 @@ def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -
 def _writers(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) -> tuple[int, ...]:
     """Return the writes that a read may have seen, the likeliest first.
 
-    A transaction that had already written the value itself saw its own write. Otherwise the likeliest
-    write is the one that was completed closest to the end of the read.
+    A transaction that had already written the value itself saw its own write. Otherwise the
+    likeliest write is the one that was completed closest to the end of the read.
     """
     own = txn_of[read]
     for m in reversed(range(int(columns.offset[own]), read)):
