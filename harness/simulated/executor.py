@@ -6,8 +6,9 @@ import random
 from collections import deque
 from collections.abc import Coroutine
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any, Final, TypeAlias, assert_never
+
+from msgspec import structs
 
 from hearsay.harness.driver.agreement import disagreement, disconnection, rest
 from hearsay.harness.driver.driver import Driver
@@ -151,7 +152,7 @@ class SimulatedRun:
             return
         request = self._workload.to_request(call)
         if isinstance(request, ReadKeys) and request.consistency is Consistency.LINEARIZABLE:
-            request = replace(request, consistency=self._reads)
+            request = structs.replace(request, consistency=self._reads)
         client.call(request, _Completion(self, process, call))
 
     def completed(self, process: ProcessId, call: Call, ending: Ending) -> None:

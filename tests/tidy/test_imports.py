@@ -37,7 +37,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     "hearsay.checker": frozenset({"hearsay.histories", "numpy", "numba", "scipy", "networkx"}),
     "hearsay.system_under_test": frozenset(),
     PROCESSES: frozenset({"msgspec"}),
-    CORE: frozenset(),
+    CORE: frozenset({"msgspec"}),
     PORTS: frozenset({CORE}),
     HOST: frozenset({CORE, PORTS}),
     MACHINE: frozenset({NAMES, "msgspec"}),
@@ -49,8 +49,9 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     )
     | frozenset({"grpc", "google.protobuf", "msgspec", "starlette", "uvicorn"})
     | frozenset({"cryptography", "grpc_health", "grpc_reflection", "prometheus_client"}),
-    SIMULATION: frozenset({CORE, PORTS, HOST, CONTROL, CONDITIONS, MACHINE, WRONG_CLOCK}),
-    MUTANTS: frozenset({CORE, PORTS}),
+    SIMULATION: frozenset({CORE, PORTS, HOST, CONTROL, CONDITIONS, MACHINE, WRONG_CLOCK})
+    | frozenset({"msgspec"}),
+    MUTANTS: frozenset({CORE, PORTS, "msgspec"}),
     DIRECTED: frozenset({CORE, PORTS, HOST, MUTANTS}),
     "hearsay.nemesis": frozenset({"hpack", "hyperframe"})
     | frozenset({CONTROL, CONDITIONS, MACHINE, NAMES, "hearsay.histories", "msgspec"}),

@@ -7,7 +7,6 @@ import contextlib
 import itertools
 import signal
 from collections.abc import AsyncIterator, Mapping
-from dataclasses import fields, is_dataclass
 from pathlib import Path
 from typing import Final
 
@@ -20,7 +19,7 @@ from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
-from hearsay.system_under_test.gossip_raft.core.types import Membership, RequestId, Term
+from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     CodecError,
@@ -179,12 +178,12 @@ def as_json_line(statuses: Statuses) -> str:
 
 
 def _named(value: object) -> object:
-    """Convert ``value`` to plain data, with the field names of dataclasses and named tuples."""
-    if is_dataclass(value):
-        return {field.name: _named(getattr(value, field.name)) for field in fields(value)}
+    """Convert ``value`` to plain data, in which positions have their field names, too."""
     match value:
-        case tuple() if hasattr(value, "_asdict"):
-            return {name: _named(part) for name, part in value._asdict().items()}
+        case msgspec.Struct():
+            return {name: _named(part) for name, part in msgspec.structs.asdict(value).items()}
+        case Position():
+            return value._asdict()
         case tuple():
             return [_named(part) for part in value]
         case _:

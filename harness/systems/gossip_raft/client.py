@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from msgspec import structs
 
 from hearsay.histories.call import Call, Outcome
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
@@ -29,7 +29,7 @@ class SessionClient:
     async def call(self, call: Call) -> Outcome:
         request = self._workload.to_request(call)
         if isinstance(request, ReadKeys) and request.consistency is Consistency.LINEARIZABLE:
-            request = replace(request, consistency=self._reads)
+            request = structs.replace(request, consistency=self._reads)
         return outcome_of(call, await self._session.call(request))
 
     async def close(self) -> None:

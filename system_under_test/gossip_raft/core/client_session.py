@@ -31,6 +31,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final, TypeAlias, assert_never
 
+from msgspec import structs
+
 from hearsay.system_under_test.gossip_raft.core.messages import (
     LogEntries,
     Lost,
@@ -317,7 +319,9 @@ class ClientSession:
         operation.unsettled.add(request)
         self._asked = operation.target
         operation.wake_at = Nanos(min(now + self._attempt, operation.deadline))
-        body = _expiring(operation.body, Nanos(operation.deadline - now))
+        body = operation.body
+        if not isinstance(body, ReadLog):
+            body = structs.replace(body, expires_in=Nanos(operation.deadline - now))
         message = Message(self.client, operation.target, request, NO_TERM, (), body)
         return (Transmit(message), WakeAt(operation.wake_at))
 
@@ -397,19 +401,6 @@ class _Operation:
     lost: bool = False
     hops: int = 0
     problem: str = ""
-
-
-def _expiring(body: Body, expires_in: Nanos) -> Body:
-    """Copy ``body`` with a new ``expires_in``; ``dataclasses.replace`` is five times slower."""
-    match body:
-        case PutEntries(session=session, commands=commands, acknowledge_to=address):
-            return PutEntries(session, commands, address, expires_in)
-        case ReadKeys(keys=keys, consistency=consistency):
-            return ReadKeys(keys, consistency, expires_in)
-        case ReadLog():
-            return body
-        case _:
-            assert_never(body)
 
 
 def _fits(question: Body, reply: Results | Values | LogEntries) -> bool:

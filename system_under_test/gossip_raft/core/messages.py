@@ -2,13 +2,17 @@
 
 Requests and replies are separate messages, matched by ``Message.request``. Either may be lost,
 delayed, repeated or reordered.
+
+Messages, like trace events and ``Ready``, are structs of msgspec: nodes create millions of them,
+and structs are created and compared in C.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
-from typing import Final, NamedTuple, TypeAlias, get_args
+from typing import Final, TypeAlias, get_args
+
+from msgspec import Struct
 
 from hearsay.system_under_test.gossip_raft.core.types import (
     NOTHING_COMPACTED,
@@ -29,7 +33,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.names import Nanos, NodeId
 
 
-class GossipRecord(NamedTuple):
+class GossipRecord(Struct, frozen=True):
     """The state of ``node``, written by ``node`` alone and replaced only as a whole.
 
     1. It states durable facts only: it leaves the node after they are on disk.
@@ -53,7 +57,7 @@ class GossipRecord(NamedTuple):
     recovering: bool = False
 
 
-class Digest(NamedTuple):
+class Digest(Struct, frozen=True, order=True):
     """The version of ``node``'s record that somebody has, and the latest sign of life.
 
     ``beat`` counts how often ``node`` has sent messages in this incarnation. A greater beat proves
@@ -69,8 +73,7 @@ class Digest(NamedTuple):
 # --- between nodes -------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True)
-class Heartbeat:
+class Heartbeat(Struct, frozen=True):
     """HeartbeatRPC. Its content is the envelope; the answer confirms the link.
 
     ``probe`` names a node of which the sender has no news. The receiver asks that node, and sends
@@ -80,13 +83,11 @@ class Heartbeat:
     probe: NodeId | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class HeartbeatReply:
+class HeartbeatReply(Struct, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class RequestVote:
+class RequestVote(Struct, frozen=True):
     """RequestVoteRPC. ``term`` is the term of the election (own term + 1 for a pre-vote).
 
     ``transfer`` says that the leader itself asked for the election, after giving up its lease.
@@ -98,8 +99,7 @@ class RequestVote:
     transfer: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Vote:
+class Vote(Struct, frozen=True):
     """The answer to ``RequestVote``. ``term`` and ``pre_vote`` are those of the request."""
 
     term: Term
@@ -107,8 +107,7 @@ class Vote:
     pre_vote: bool
 
 
-@dataclass(frozen=True, slots=True)
-class PullEntries:
+class PullEntries(Struct, frozen=True):
     """PullEntriesRPC: asks for the entries that follow ``last``.
 
     ``commit`` is the puller's commit point. The source may hold back its answer for up to ``wait``
@@ -121,8 +120,7 @@ class PullEntries:
     wait: Nanos
 
 
-@dataclass(frozen=True, slots=True)
-class PulledEntries:
+class PulledEntries(Struct, frozen=True):
     """The entries that follow ``previous``, perhaps none. The source holds exactly ``previous``.
 
     ``last`` and ``commit`` are the end of the source's log and its commit point.
@@ -134,8 +132,7 @@ class PulledEntries:
     commit: Position
 
 
-@dataclass(frozen=True, slots=True)
-class PullMismatch:
+class PullMismatch(Struct, frozen=True):
     """The answer of a source that does not hold the puller's last entry.
 
     ``runs`` has the last position of every term in the source's log, ascending. From it the puller
@@ -148,8 +145,7 @@ class PullMismatch:
     base: Position = ORIGIN
 
 
-@dataclass(frozen=True, slots=True)
-class PullTooOld:
+class PullTooOld(Struct, frozen=True):
     """The answer of a source that has compacted the entries after the puller's last one.
 
     ``last`` is the end of the source's log, ``snapshot`` the position of the snapshot to pull
@@ -160,8 +156,7 @@ class PullTooOld:
     snapshot: Position
 
 
-@dataclass(frozen=True, slots=True)
-class PullSnapshot:
+class PullSnapshot(Struct, frozen=True):
     """PullSnapshotRPC: asks for a part of the snapshot at ``position``, from byte ``offset`` on.
 
     ``ORIGIN`` as position asks for whatever snapshot the source has.
@@ -172,8 +167,7 @@ class PullSnapshot:
     bytes_max: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SnapshotChunk:
+class SnapshotChunk(Struct, frozen=True, kw_only=True):
     """A part of a snapshot's image, from byte ``offset`` on.
 
     The whole image has ``total`` bytes and the digest ``digest``. If the source no longer has the
@@ -190,25 +184,21 @@ class SnapshotChunk:
     chunk: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class UpdatePosition:
+class UpdatePosition(Struct, frozen=True):
     """UpdatePositionRPC. The positions are the gossip records in the envelope."""
 
 
-@dataclass(frozen=True, slots=True)
-class UpdatePositionReply:
+class UpdatePositionReply(Struct, frozen=True):
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class TimeoutNow:
+class TimeoutNow(Struct, frozen=True):
     """TimeoutNowRPC: the leader of ``term`` asks its successor to campaign now."""
 
     term: Term
 
 
-@dataclass(frozen=True, slots=True)
-class TimeoutNowReply:
+class TimeoutNowReply(Struct, frozen=True):
     pass
 
 
@@ -227,8 +217,7 @@ class Consistency(Enum):
     LEASE = "lease"
 
 
-@dataclass(frozen=True, slots=True)
-class PutEntries:
+class PutEntries(Struct, frozen=True):
     """PutEntriesRPC: replicate ``commands`` as one entry, and answer when it is applied.
 
     With ``acknowledge_to`` (an address) the answer goes there as ``AckEntries``, and the caller
@@ -243,8 +232,7 @@ class PutEntries:
     """Nanoseconds from arrival after which the request must no longer be appended."""
 
 
-@dataclass(frozen=True, slots=True)
-class ReadKeys:
+class ReadKeys(Struct, frozen=True):
     """ReadRPC: asks for the values of ``keys``. ``expires_in`` is the time left, in nanoseconds."""
 
     keys: tuple[str, ...]
@@ -252,8 +240,7 @@ class ReadKeys:
     expires_in: Nanos | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class ReadLog:
+class ReadLog(Struct, frozen=True):
     """ReadLogRPC: asks any node for the raw entries that it has applied, from ``first`` on.
 
     The gateway uses it for ``GET /log``.
@@ -263,13 +250,11 @@ class ReadLog:
     entries_max: int
 
 
-@dataclass(frozen=True, slots=True)
-class GetStatus:
+class GetStatus(Struct, frozen=True):
     """StatusRPC: asks for the node's ``Status``."""
 
 
-@dataclass(frozen=True, slots=True)
-class AddServer:
+class AddServer(Struct, frozen=True):
     """A request to add ``node``, which runs at ``address``, as a learner.
 
     It is answered when that is committed. Once the learner has caught up, the leader makes it a
@@ -280,15 +265,13 @@ class AddServer:
     address: str
 
 
-@dataclass(frozen=True, slots=True)
-class RemoveServer:
+class RemoveServer(Struct, frozen=True):
     """A request to remove ``node`` from the cluster, answered when that is committed."""
 
     node: NodeId
 
 
-@dataclass(frozen=True, slots=True)
-class TransferLeadership:
+class TransferLeadership(Struct, frozen=True):
     """A request to make ``target`` the leader, or the best prepared voter if there is no target.
 
     The answer is ``Results`` once it leads, ``Unavailable`` if it was never asked to campaign or
@@ -298,16 +281,14 @@ class TransferLeadership:
     target: NodeId | None
 
 
-@dataclass(frozen=True, slots=True)
-class Results:
+class Results(Struct, frozen=True):
     """The request is committed and applied, at ``position``; there is one result per command."""
 
     position: Position
     results: tuple[Result, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Values:
+class Values(Struct, frozen=True):
     """The answer to a read: one value per key, as of ``index``; ``None`` for an absent key."""
 
     index: LogIndex
@@ -315,8 +296,7 @@ class Values:
     values: tuple[Value, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class LogEntries:
+class LogEntries(Struct, frozen=True):
     """The raw entries that are still kept; ``compacted`` counts those before them."""
 
     entries: tuple[Entry, ...]
@@ -324,15 +304,13 @@ class LogEntries:
     compacted: Compacted = NOTHING_COMPACTED
 
 
-@dataclass(frozen=True, slots=True)
-class NotLeader:
+class NotLeader(Struct, frozen=True):
     """The request was definitely not executed; ``leader`` suggests which node to ask."""
 
     leader: NodeId | None
 
 
-@dataclass(frozen=True, slots=True)
-class Unavailable:
+class Unavailable(Struct, frozen=True):
     """The request was definitely not executed and never will be.
 
     ``permanent`` says that no node will ever accept such a request, so that retrying is useless.
@@ -342,22 +320,19 @@ class Unavailable:
     permanent: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Lost:
+class Lost(Struct, frozen=True):
     """The fate of the request is unknown: it may have been executed, may yet be, or never will."""
 
     reason: str
 
 
-@dataclass(frozen=True, slots=True)
-class Forwarded:
+class Forwarded(Struct, frozen=True):
     """The request was passed on to ``leader``, which will answer to ``acknowledge_to``."""
 
     leader: NodeId
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Status:
+class Status(Struct, frozen=True, kw_only=True):
     role: str
     term: Term
     leader: NodeId | None
@@ -372,8 +347,7 @@ class Status:
     """The nodes that it has recently heard directly."""
 
 
-@dataclass(frozen=True, slots=True)
-class AckEntries:
+class AckEntries(Struct, frozen=True):
     """AckEntriesRPC, from leader to gateway: the answer to the request named by ``session``."""
 
     session: Session
@@ -409,7 +383,7 @@ HEARTBEAT: Final = Heartbeat()
 HEARTBEAT_REPLY: Final = HeartbeatReply()
 
 
-class Message(NamedTuple):
+class Message(Struct, frozen=True):
     """An envelope around a body.
 
     1. ``request`` is chosen by the asker and unique for that source (nodes number from incarnation

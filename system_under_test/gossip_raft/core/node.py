@@ -308,7 +308,7 @@ class Node:
         messages: list[Message] = []
         for target, request, sent in sends:
             body = sent
-            if isinstance(body, Vote) and body.granted and not body.pre_vote:
+            if type(body) is Vote and body.granted and not body.pre_vote:
                 if (term, state.vote) == (body.term, target):
                     told.append(VoteTold(term=term, candidate=NodeId(target)))
                 else:
@@ -370,7 +370,7 @@ class Node:
                 state.learn_commit(reached)
         if moved:
             self._quorum.count()
-            if isinstance(message.body, UpdatePosition | PullEntries):
+            if type(message.body) in (UpdatePosition, PullEntries):
                 self._puller.report()
 
     def _dispatch(self, message: Message) -> None:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import TypeAlias
+
+from msgspec import Struct
 
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.trace import Persisted, TraceEvent
@@ -18,7 +20,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.names import Nanos
 
 
-class Record(NamedTuple):
+class Record(Struct, frozen=True):
     """An effect: write these trace events before going on."""
 
     events: tuple[TraceEvent, ...]
@@ -55,7 +57,7 @@ Effect: TypeAlias = Record | Persist | Message | Entry
 """A message is to be sent, and an entry to be applied with ``node.apply``."""
 
 
-class Ready(NamedTuple):
+class Ready(Struct, frozen=True):
     """The effects that a node wants, in the order of ``effects``:
 
     1. ``decided`` is recorded: what the node did in memory.

@@ -6,8 +6,9 @@ documents (a test keeps the two in sync). Whoever runs the node adds its clock a
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, TypeAlias
+
+from msgspec import Struct
 
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Incarnation, LogIndex, Term
 from hearsay.system_under_test.names import NodeId
@@ -15,8 +16,7 @@ from hearsay.system_under_test.names import NodeId
 NO_INDEX: Final = LogIndex(0)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Booted:
+class Booted(Struct, frozen=True, kw_only=True):
     incarnation: Incarnation
     term: Term
     vote: NodeId | None
@@ -30,108 +30,92 @@ class Booted:
     recovering: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class TermAdopted:
+class TermAdopted(Struct, frozen=True):
     term: Term
 
 
-@dataclass(frozen=True, slots=True)
-class RoleChanged:
+class RoleChanged(Struct, frozen=True):
     role: str
     term: Term
 
 
-@dataclass(frozen=True, slots=True)
-class Voted:
+class Voted(Struct, frozen=True):
     term: Term
     candidate: NodeId
 
 
-@dataclass(frozen=True, slots=True)
-class VoteTold:
+class VoteTold(Struct, frozen=True):
     term: Term
     candidate: NodeId
 
 
-@dataclass(frozen=True, slots=True)
-class Appended:
+class Appended(Struct, frozen=True):
     index: LogIndex
     term: Term
     digest: int
 
 
-@dataclass(frozen=True, slots=True)
-class Truncated:
+class Truncated(Struct, frozen=True):
     from_index: LogIndex
 
 
-@dataclass(frozen=True, slots=True)
-class Persisted:
+class Persisted(Struct, frozen=True):
     term: Term
     vote: NodeId | None
     last_term: Term
     last_index: LogIndex
 
 
-@dataclass(frozen=True, slots=True)
-class PositionTold:
+class PositionTold(Struct, frozen=True):
     term: Term
     last_term: Term
     last_index: LogIndex
 
 
-@dataclass(frozen=True, slots=True)
-class Committed:
+class Committed(Struct, frozen=True):
     index: LogIndex
     term: Term
     leader_term: Term | None
 
 
-@dataclass(frozen=True, slots=True)
-class Applied:
+class Applied(Struct, frozen=True):
     index: LogIndex
     term: Term
     digest: int
     result_digest: int
 
 
-@dataclass(frozen=True, slots=True)
-class Answered:
+class Answered(Struct, frozen=True):
     index: LogIndex
     term: Term
     client: ClientId
     sequence: int
 
 
-@dataclass(frozen=True, slots=True)
-class Stopped:
+class Stopped(Struct, frozen=True):
     reason: str
 
 
-@dataclass(frozen=True, slots=True)
-class SnapshotTaken:
+class SnapshotTaken(Struct, frozen=True):
     index: LogIndex
     term: Term
     log_digest: int
     image_digest: int
 
 
-@dataclass(frozen=True, slots=True)
-class SnapshotInstalled:
+class SnapshotInstalled(Struct, frozen=True):
     index: LogIndex
     term: Term
     log_digest: int
     image_digest: int
 
 
-@dataclass(frozen=True, slots=True)
-class MembershipChanged:
+class MembershipChanged(Struct, frozen=True):
     index: LogIndex
     voters: tuple[NodeId, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class SourceChosen:
+class SourceChosen(Struct, frozen=True):
     source: NodeId
 
 

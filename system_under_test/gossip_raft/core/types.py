@@ -1,8 +1,4 @@
-"""Plain data of the protocol, without I/O, clocks or randomness.
-
-The parts of every message are ``NamedTuple``s: they are created three times as fast as frozen
-dataclasses, and compared in C.
-"""
+"""Plain data of the protocol, without I/O, clocks or randomness."""
 
 from __future__ import annotations
 

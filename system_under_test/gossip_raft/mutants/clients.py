@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -203,7 +203,7 @@ class ForwardsAsNew(Rules):
 
     def forwarded(self, put: PutEntries) -> PutEntries:
         again = Session(ClientId(f"{put.session.client}, forwarded"), put.session.sequence)
-        return replace(put, session=again)
+        return structs.replace(put, session=again)
 
 
 class LeaseAfterSleep(Rules):

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 
+from msgspec import structs
+
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -37,7 +39,7 @@ class MergesByField(Rules):
             return old
         term = Term(max(old.last.term, new.last.term))
         index = LogIndex(max(old.last.index, new.last.index))
-        return new._replace(last=Position(term, index))
+        return structs.replace(new, last=Position(term, index))
 
 
 class TruncatesOnMismatch(Rules):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Final, assert_never
+
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
@@ -92,7 +93,7 @@ class SimulatedClient:
         answer: Body = told.answer
         if len(self._transmitted) > 1 and not isinstance(answer, Results):
             answer = Lost("one of several transmissions was refused")
-        again = message._replace(request=self._transmitted[-1], body=answer)
+        again = structs.replace(message, request=self._transmitted[-1], body=answer)
         self._obey(self._session.receive(again, self._scheduler.now))
 
     def undelivered(self, request: RequestId) -> None:
@@ -125,7 +126,8 @@ class SimulatedClient:
             self._transmitted.clear()
         self._writing = put
         self._transmitted.append(message.request)
-        return message._replace(body=replace(put, acknowledge_to=self._session.client))
+        body = structs.replace(put, acknowledge_to=self._session.client)
+        return structs.replace(message, body=body)
 
     def _woken(self) -> None:
         self._obey(self._session.wake(self._scheduler.now))

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
@@ -45,7 +45,7 @@ def status(
     membership: Membership | None = None,
     recovering: bool = False,
 ) -> Status:
-    own = record(node, last, term=term)._replace(recovering=recovering)
+    own = structs.replace(record(node, last, term=term), recovering=recovering)
     return Status(
         role=role,
         term=Term(term),
@@ -187,7 +187,7 @@ def test_a_cluster_that_does_not_agree_says_who_lacks_what() -> None:
     assert said(follower(B, last, A)) == (
         "b does not know that entry 5 of term 2, the last one, is committed"
     )
-    slow = replace(status(B, "follower", last, leader=A), applied=LogIndex(3))
+    slow = structs.replace(status(B, "follower", last, leader=A), applied=LogIndex(3))
     assert said(slow) == "b has applied only 3 of 5 entries"
 
 

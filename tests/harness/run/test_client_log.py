@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from msgspec import structs
+
 from hearsay.harness.run.client_log import Attempt, ClientLog, by_operation, read_attempts
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.history import History
@@ -25,7 +27,7 @@ QUESTION = Message(
 
 
 def answer(body: NotLeader | Values) -> Message:
-    return QUESTION._replace(source="n1", target="p3", body=body)
+    return structs.replace(QUESTION, source="n1", target="p3", body=body)
 
 
 def test_attempts_are_read_back_on_the_clock_of_the_journal(tmp_path: Path) -> None:

@@ -138,7 +138,7 @@ class Gossip:
             if held.counter != known.counter or held.incarnation != known.incarnation:
                 continue
             if known.beat > held.beat or retold:
-                digests[node] = max(known, held)
+                digests[node] = known if known.beat >= held.beat else held
                 if node != source:
                     self.suspicion.note(node)
                 record = self.records[node]

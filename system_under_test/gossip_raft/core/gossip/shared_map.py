@@ -17,7 +17,7 @@ from hearsay.system_under_test.names import NodeId
 
 Version: TypeAlias = GossipRecord | Digest
 """The version of a record, of which only node, incarnation and counter matter."""
-NOTHING: Final[Mapping[NodeId, Version]] = {}
+NOTHING: Final[Mapping[NodeId, Digest]] = {}
 
 
 class SharedMap:
@@ -71,7 +71,8 @@ class SharedMap:
             record, known = records.get(node), has.get(node)
             if record is None or record is known or node == peer:
                 continue
-            if known is None or known[1:3] < record[1:3]:
+            version = (record.incarnation, record.counter)
+            if known is None or (known.incarnation, known.counter) < version:
                 news.append(record)
         return tuple(news)
 

@@ -5,7 +5,7 @@ A refusal is definite (``Unavailable``): nothing was appended, and nothing will 
 
 from __future__ import annotations
 
-from dataclasses import replace
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands, operations_of
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -22,8 +22,8 @@ def after_waiting(message: Message, waited: int) -> Message:
     """Return ``message`` with its remaining time reduced by ``waited`` nanoseconds."""
     body = message.body
     if waited > 0 and isinstance(body, PutEntries | ReadKeys) and body.expires_in is not None:
-        left = replace(body, expires_in=Nanos(body.expires_in - waited))
-        return message._replace(body=left)
+        left = structs.replace(body, expires_in=Nanos(body.expires_in - waited))
+        return structs.replace(message, body=left)
     return message
 
 

@@ -6,7 +6,6 @@ import errno
 import os
 import re
 from collections.abc import Callable
-from dataclasses import fields
 from pathlib import Path
 from typing import Final, get_args
 
@@ -20,7 +19,7 @@ _ENCODER: Final = msgspec.json.Encoder()
 _SHAPES: Final[dict[type[TraceEvent], tuple[str, tuple[str, ...]]]] = {
     event: (
         re.sub(r"(?<!^)(?=[A-Z])", "_", event.__name__).lower(),
-        tuple(field.name for field in fields(event)),
+        event.__struct_fields__,
     )
     for event in get_args(TraceEvent)
 }

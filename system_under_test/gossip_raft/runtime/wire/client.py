@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
 from typing import Final, TypeAlias, assert_never
 
 import grpc.aio
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CAREFUL,
@@ -198,7 +198,9 @@ class SessionRunner:
             return
         match ack.answer:
             case Results() | Lost() as answer:
-                reply = asked._replace(source=asked.target, target=asked.source, body=answer)
+                reply = structs.replace(
+                    asked, source=asked.target, target=asked.source, body=answer
+                )
                 self._obey(self.session.receive(reply, self._clock.now()))
             case NotLeader() | Unavailable():
                 # Only one copy of the request was refused, and nobody knows which one.
@@ -230,8 +232,8 @@ class SessionRunner:
 
     async def _transmit(self, message: Message) -> None:
         if self._acknowledge_to is not None and isinstance(message.body, PutEntries):
-            body = replace(message.body, acknowledge_to=self._acknowledge_to)
-            message = message._replace(body=body)
+            body = structs.replace(message.body, acknowledge_to=self._acknowledge_to)
+            message = structs.replace(message, body=body)
         # Wait longer than the session does for one attempt, as a late answer counts, too.
         sent = self._clock.now()
         timeout_s = max(0, self._deadline - sent) / 1e9

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from hearsay.harness.cli.running.zoo import TRANSCRIPTS
 from hearsay.harness.exploration.directed import JudgedWorld
@@ -127,7 +128,7 @@ def refused(_rules: Rules, _position: Position) -> Unavailable:
 
 
 def another(_rules: Rules, put: PutEntries) -> PutEntries:
-    return replace(put, session=replace(put.session, client=ClientId("another")))
+    return structs.replace(put, session=replace(put.session, client=ClientId("another")))
 
 
 def nothing_done(_rules: Rules, entry: Entry, _now: int, *, stops: bool) -> Entry:

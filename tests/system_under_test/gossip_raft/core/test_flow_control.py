@@ -6,6 +6,7 @@ import random
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -227,7 +228,7 @@ def test_a_forwarded_request_that_is_refused_is_acknowledged_as_refused() -> Non
         AckEntries(put.session, Unavailable(_TOO_LARGE, permanent=True))
     ]
     assert leader.ask(put, "web") == [Unavailable(_TOO_LARGE, permanent=True)]
-    small = replace(put, commands=(SMALL,))
+    small = structs.replace(put, commands=(SMALL,))
     assert leader.ask(small, "web") == [Forwarded(NodeId("n0"))]
 
 
@@ -241,8 +242,8 @@ def test_time_in_an_inbox_counts() -> None:
     assert isinstance(waited, PutEntries)
     assert Rules().has_expired(waited.expires_in)
     assert not Rules().has_expired(put.expires_in)
-    assert after_waiting(message._replace(body=Heartbeat()), SOON).body == Heartbeat()
-    forever = message._replace(body=replace(put, expires_in=None))
+    assert after_waiting(structs.replace(message, body=Heartbeat()), SOON).body == Heartbeat()
+    forever = structs.replace(message, body=structs.replace(put, expires_in=None))
     assert after_waiting(forever, SOON) is forever
 
 

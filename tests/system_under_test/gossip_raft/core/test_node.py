@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import random
-from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import STRANGERS_MAX
@@ -137,7 +137,7 @@ def test_a_stranger_is_heard_but_deposes_no_live_leader() -> None:
     # was removed (PROTOCOL rule 13, D12).
     node = booted()
     ask = RequestVote(Term(2), ORIGIN, pre_vote=False)
-    leader = record("n1", term=1)._replace(leader=NodeId("n1"))
+    leader = structs.replace(record("n1", term=1), leader=NodeId("n1"))
     node.step(message("n1", Heartbeat(), leader, term=1), NOW)
     drain(node)
     node.step(message("n9", ask, term=2), NOW)
@@ -148,7 +148,7 @@ def test_a_stranger_is_heard_but_deposes_no_live_leader() -> None:
     assert drain(node) == []
     assert node.status.term == 1
     longer = record("n9", term=2, last=Position(Term(1), LogIndex(1)))
-    node.step(message("n9", replace(ask, last=longer.last), longer, term=2), timeout)
+    node.step(message("n9", structs.replace(ask, last=longer.last), longer, term=2), timeout)
     votes = [m.body for ready in drain(node) for m in ready.messages if isinstance(m.body, Vote)]
     assert votes == [Vote(Term(2), granted=True, pre_vote=False)]
 
@@ -274,10 +274,10 @@ def test_on_a_full_disk_a_leader_refuses_what_is_new_and_only_that() -> None:
 
 def test_on_a_full_disk_a_follower_pulls_nothing() -> None:
     node = booted()
-    leader = record("n1", term=1)._replace(leader=NodeId("n1"))
+    leader = structs.replace(record("n1", term=1), leader=NodeId("n1"))
 
     def asked(counter: int) -> set[type[Body]]:
-        beat = message("n1", Heartbeat(), leader._replace(counter=counter), term=1)
+        beat = message("n1", Heartbeat(), structs.replace(leader, counter=counter), term=1)
         node.step(beat, Nanos(counter))
         return {type(m.body) for ready in drain(node) for m in ready.messages}
 

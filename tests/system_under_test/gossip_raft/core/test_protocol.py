@@ -8,6 +8,7 @@ from __future__ import annotations
 import random
 
 import pytest
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -148,7 +149,7 @@ def test_rule_3_a_higher_term_in_any_message_of_a_peer_ends_leadership_and_candi
     if role == "leader":
         driven.lead()
     else:
-        driven.hear(said(N1, Heartbeat(), record(N1)._replace(leader=N1)))
+        driven.hear(said(N1, Heartbeat(), structs.replace(record(N1), leader=N1)))
         driven.hear(said(N1, TimeoutNow(Term(0))))
         driven.obey()
     assert driven.node.status.role == role
@@ -241,7 +242,9 @@ def test_rule_9_gossip_about_the_leader_confirms_no_read() -> None:
     read = ReadKeys(("x",), Consistency.LINEARIZABLE)
     driven.node.step(Message("c", N0, RequestId(1), Term(0), (), read), driven.now)
     asked = [m for r in driven.obey() for m in r.messages if is_to(m, N1, Heartbeat)]
-    news = [record(n, counter=9, term=1, last=at(1, 1))._replace(leader=N0) for n in (N1, N2)]
+    news = [
+        structs.replace(record(n, counter=9, term=1, last=at(1, 1)), leader=N0) for n in (N1, N2)
+    ]
     driven.hear(said(N1, Heartbeat(), *news, term=1), said(N2, UpdatePosition(), *news, term=1))
     assert not [m for r in driven.obey() for m in r.messages if isinstance(m.body, Values)]
     driven.hear(said(N1, HeartbeatReply(), term=1, request=asked[0].request))
@@ -258,7 +261,7 @@ def test_d2_an_answer_of_a_lower_term_is_read_and_the_asker_learns_the_higher_on
 
 def test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it() -> None:
     driven = Driven()
-    leader = record(N1, term=1, last=at(1, 3))._replace(leader=N1)
+    leader = structs.replace(record(N1, term=1, last=at(1, 3)), leader=N1)
     driven.hear(said(N1, Heartbeat(), leader, term=1))
     (pull,) = [m for r in driven.obey() for m in r.messages if is_to(m, N1, PullEntries)]
     pulled = PulledEntries(ORIGIN, (NO_OP,), at(1, 3), at(1, 3))
@@ -269,7 +272,7 @@ def test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it()
 
 def test_d8_old_news_of_the_leader_told_again_postpone_no_election() -> None:
     driven = Driven()
-    leader = record(N2, term=1)._replace(leader=N2)
+    leader = structs.replace(record(N2, term=1), leader=N2)
     driven.hear(said(N1, Heartbeat(), leader, term=1))
     driven.obey()
     driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
@@ -283,13 +286,13 @@ def test_d8_old_news_of_the_leader_told_again_postpone_no_election() -> None:
 def test_d8_a_leader_that_stands_by_its_record_postpones_it_only_once_each_time() -> None:
     for beat, role in ((1, "pre_candidate"), (2, "follower")):
         driven = Driven()
-        leader = record(N2, term=1)._replace(leader=N2)
+        leader = structs.replace(record(N2, term=1), leader=N2)
         driven.hear(said(N1, Heartbeat(), leader, term=1))
         driven.obey()
         driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
         news = said(N1, Heartbeat(), record(N1, counter=2, term=1), term=1)
         digest = Digest(N2, Incarnation(1), counter=1, beat=beat)
-        driven.hear(news._replace(digest=(*news.digest, digest)))
+        driven.hear(structs.replace(news, digest=(*news.digest, digest)))
         driven.obey()
         driven.now = Nanos(CONFIG.election_timeout_max_ns)
         driven.node.tick(driven.now)
@@ -298,13 +301,13 @@ def test_d8_a_leader_that_stands_by_its_record_postpones_it_only_once_each_time(
 
 def test_d8_who_stands_by_a_record_that_we_lack_tells_us_nothing() -> None:
     driven = Driven()
-    leader = record(N2, term=1)._replace(leader=N2)
+    leader = structs.replace(record(N2, term=1), leader=N2)
     driven.hear(said(N1, Heartbeat(), leader, term=1))
     driven.obey()
     driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
     news = said(N1, Heartbeat(), record(N1, counter=2, term=1), term=1)
     # By its second record, which we lack, n2 may not lead any more.
-    driven.hear(news._replace(digest=(Digest(N2, Incarnation(1), counter=2, beat=9),)))
+    driven.hear(structs.replace(news, digest=(Digest(N2, Incarnation(1), counter=2, beat=9),)))
     driven.obey()
     driven.now = Nanos(CONFIG.election_timeout_max_ns)
     driven.node.tick(driven.now)
@@ -315,7 +318,7 @@ def test_d8_fresh_news_of_the_leader_through_others_postpone_it() -> None:
     driven = Driven()
     for now, counter in ((0, 1), (CONFIG.election_timeout_max_ns - 1, 2)):
         driven.now = Nanos(now)
-        leader = record(N2, counter=counter, term=1)._replace(leader=N2)
+        leader = structs.replace(record(N2, counter=counter, term=1), leader=N2)
         driven.hear(said(N1, Heartbeat(), record(N1, counter=counter, term=1), leader, term=1))
         driven.obey()
     driven.now = Nanos(CONFIG.election_timeout_max_ns)
@@ -325,7 +328,7 @@ def test_d8_fresh_news_of_the_leader_through_others_postpone_it() -> None:
 
 def test_d8_terms_are_adopted_before_the_map_is_read() -> None:
     driven = Driven()
-    leader = record(N2, term=4)._replace(leader=N2)
+    leader = structs.replace(record(N2, term=4), leader=N2)
     driven.hear(said(N1, Heartbeat(), leader, term=1))
     assert (driven.node.status.term, driven.node.status.leader) == (4, N2)
 
@@ -334,7 +337,7 @@ def test_d1_what_is_not_committed_is_not_applied_and_may_be_rolled_back() -> Non
     entry = Entry(Term(1), LogIndex(1), Session(ClientId("c"), 1), (Put("x", 1),))
     driven = Driven(DurableState(HardState(term=Term(1)), (entry,)))
     assert driven.node.status.applied == 0
-    leader = record(N1, term=2, last=at(2, 1))._replace(leader=N1)
+    leader = structs.replace(record(N1, term=2, last=at(2, 1)), leader=N1)
     driven.hear(said(N1, Heartbeat(), leader, term=2))
     (pull,) = [m for r in driven.obey() for m in r.messages if is_to(m, N1, PullEntries)]
     mismatch = PullMismatch(at(2, 1), (at(2, 1),), ORIGIN)
@@ -360,6 +363,6 @@ def test_d6_an_answer_to_an_earlier_round_counts_no_more() -> None:
 
 def test_d8_a_node_learns_nothing_of_itself_from_others() -> None:
     driven = Driven(DurableState(HardState(incarnation=Incarnation(1), term=Term(1), vote=N0)))
-    former = record(N0, counter=9, term=1)._replace(leader=N0)
+    former = structs.replace(record(N0, counter=9, term=1), leader=N0)
     driven.hear(said(N1, Heartbeat(), record(N1, term=1), former, term=1))
     assert driven.node.status.leader is None

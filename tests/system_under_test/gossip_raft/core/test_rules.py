@@ -9,6 +9,7 @@ from types import MappingProxyType
 
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -78,14 +79,14 @@ def test_a_term_is_seen_wherever_it_stands() -> None:
     gossip = (record(B, term=3), record(C, term=7))
     message = Message("b", "a", RequestId(1), Term(5), gossip, Heartbeat())
     assert RULES.highest_term_seen(message) == 7
-    assert RULES.highest_term_seen(message._replace(gossip=())) == 5
+    assert RULES.highest_term_seen(structs.replace(message, gossip=())) == 5
 
 
 def test_only_a_leaders_own_word_of_our_term_is_evidence_of_it() -> None:
-    own_word = record(A)._replace(leader=A)
+    own_word = structs.replace(record(A), leader=A)
     assert RULES.is_leader_evidence(own_word, Term(1))
     assert not RULES.is_leader_evidence(own_word, Term(2))
-    assert not RULES.is_leader_evidence(own_word._replace(node=B), Term(1))
+    assert not RULES.is_leader_evidence(structs.replace(own_word, node=B), Term(1))
 
 
 def test_contact_counts_only_in_both_directions_and_in_the_leaders_term() -> None:
@@ -161,21 +162,21 @@ def test_the_leader_is_the_source_if_it_is_within_reach() -> None:
 
 def test_among_equal_sources_the_one_with_fewer_children_is_chosen() -> None:
     busy, idle = record(B, at(1, 9)), record(A, at(1, 9))
-    child = record(C, at(1, 9))._replace(source=B)
+    child = structs.replace(record(C, at(1, 9)), source=B)
     assert chosen(at(1, 5), busy, idle) == B
     assert chosen(at(1, 5), busy, idle, child) in {A, C}
 
 
 def test_among_fresh_sources_the_nearest_is_chosen_then_the_one_with_fewer_children() -> None:
     far, near, child = record(A, at(1, 9)), record(B, at(1, 8)), record(C, at(1, 5))
-    child = child._replace(source=B)
+    child = structs.replace(child, source=B)
     distances = {A: Nanos(9_000), B: Nanos(1_000)}
     assert chosen(at(1, 5), far, near, child, distances=distances) == B
-    stale = near._replace(last=at(1, 7))
+    stale = structs.replace(near, last=at(1, 7))
     assert chosen(at(1, 5), far, stale, child, distances=distances) == A
     hardly_nearer = {A: Nanos(1_010), B: Nanos(1_000)}
     assert chosen(at(1, 5), far, near, child, distances=hardly_nearer) == A
-    older_branch = near._replace(last=at(0, 9))
+    older_branch = structs.replace(near, last=at(0, 9))
     assert chosen(at(0, 5), far, older_branch, distances=distances) == A
 
 
@@ -223,7 +224,8 @@ def test_a_leader_is_confirmed_by_a_majority_and_knows_the_commit_point_of_its_t
 # Records of one node. Their content depends only on (incarnation, counter), as in the core,
 # where a node raises the counter whenever it states something new.
 versions = st.tuples(st.integers(1, 3), st.integers(1, 5)).map(
-    lambda version: record(A, at(version[0], version[1] * 7 % 5))._replace(
+    lambda version: structs.replace(
+        record(A, at(version[0], version[1] * 7 % 5)),
         incarnation=Incarnation(version[0]),
         counter=version[1],
         term=Term(version[0] + version[1] % 2),
@@ -283,8 +285,8 @@ def test_children_and_depth_are_limited_only_if_a_limit_is_set() -> None:
 
 
 def test_a_node_that_lost_its_disk_is_in_no_quorum() -> None:
-    sound = record(B, last=at(1, 3))._replace(leader=A)
-    lost = sound._replace(recovering=True)
+    sound = structs.replace(record(B, last=at(1, 3)), leader=A)
+    lost = structs.replace(sound, recovering=True)
     assert RULES.counts_toward_commit(sound, Term(1))
     assert not RULES.counts_toward_commit(lost, Term(1))
     assert RULES.is_contact(sound, Term(1), hears=True)
@@ -363,10 +365,10 @@ def test_an_answer_confirms_only_in_the_leaders_own_term() -> None:
 
 
 def test_a_leader_has_stepped_down_when_its_own_record_says_so() -> None:
-    own_word = record(A)._replace(leader=A)
+    own_word = structs.replace(record(A), leader=A)
     assert not RULES.has_stepped_down(own_word)
-    assert RULES.has_stepped_down(own_word._replace(leader=None))
-    assert RULES.has_stepped_down(own_word._replace(leader=B))
+    assert RULES.has_stepped_down(structs.replace(own_word, leader=None))
+    assert RULES.has_stepped_down(structs.replace(own_word, leader=B))
 
 
 def test_everything_is_saved_before_any_message_leaves() -> None:

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import fields
 from typing import get_args
-
-import msgspec
 
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 
 
 def test_every_event_has_the_same_name_and_fields_in_the_file_format() -> None:
-    ours = {event.__name__: [f.name for f in fields(event)] for event in get_args(TraceEvent)}
-    theirs = {
-        event.__name__: [f.name for f in msgspec.structs.fields(event) if f.name != "at"]
-        for event in get_args(NodeEvent)
-    }
+    ours = {event.__name__: ("at", *event.__struct_fields__) for event in get_args(TraceEvent)}
+    theirs = {event.__name__: event.__struct_fields__ for event in get_args(NodeEvent)}
     assert ours == theirs

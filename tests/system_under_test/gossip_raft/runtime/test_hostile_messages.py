@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import tempfile
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +18,7 @@ import pytest
 import pytest_asyncio
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -80,7 +80,7 @@ async def node(tmp_path: Path) -> AsyncIterator[NodeInProcess]:
 def state(node: NodeInProcess) -> Status:
     """Return the part of the status that only accepted messages can change while n1 is away."""
     status = node.status
-    return replace(status, role="", leader=None, records=(), suspected=())
+    return structs.replace(status, role="", leader=None, records=(), suspected=())
 
 
 async def send(node: NodeInProcess, path: str, data: bytes, *, timeout_s: float = 5) -> None:
@@ -302,7 +302,7 @@ async def test_a_strangers_term_is_not_heeded_unless_its_log_is_longer(node: Nod
                 await send(node, BY_NAME["HeartbeatRPC"].path, data, timeout_s=0.5)
             assert caught.value.code() is grpc.StatusCode.DEADLINE_EXCEEDED
         assert state(node).term == (99 if heeded else before.term)
-    assert replace(state(node), term=before.term) == before
+    assert structs.replace(state(node), term=before.term) == before
 
 
 REQUESTS = [body for body in BODIES if f"{body.__name__}" in {"PutEntries", "ReadKeys", "ReadLog"}]
@@ -368,7 +368,9 @@ async def survives(said: list[Message], source: str, peer: str | None) -> Status
                 calls = []
                 for number, message in enumerate(said):
                     encoded: Any = codec.encode(
-                        message._replace(source=source, target="n0", request=RequestId(number))
+                        structs.replace(
+                            message, source=source, target="n0", request=RequestId(number)
+                        )
                     )
                     method = next(m for m in ALL if m.request is type(encoded))
                     call: Any = channel.unary_unary(method.path)

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
@@ -35,7 +36,8 @@ A, B, *REST = MEMBERS = tuple(NodeId(f"n{number}") for number in range(6))
 
 def record(node: NodeId, incarnation: int, counter: int) -> GossipRecord:
     """Make a record whose content depends only on its version, as in the core."""
-    return records.record(node, term=1, counter=counter)._replace(
+    return structs.replace(
+        records.record(node, term=1, counter=counter),
         incarnation=Incarnation(incarnation),
         source=MEMBERS[(incarnation + counter) % len(MEMBERS)],
     )
@@ -128,7 +130,7 @@ def test_that_it_was_sent_proves_nothing_that_it_was_answered_does() -> None:
     other.gossip.hear(one.say(B, UpdatePosition(), 3))
     answer = other.say(A, UpdatePositionReply(), 3)
     assert news not in answer.gossip  # ``one`` has it already.
-    one.gossip.hear(answer._replace(request=RequestId(2)))
+    one.gossip.hear(structs.replace(answer, request=RequestId(2)))
     assert news in one.say(B, UpdatePosition(), 3).gossip
     one.gossip.hear(answer)
     assert news not in one.say(B, UpdatePosition(), 4).gossip

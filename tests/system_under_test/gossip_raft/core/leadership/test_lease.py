@@ -7,6 +7,7 @@ import random
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -41,7 +42,7 @@ RULES = Rules()
 
 
 def leader_record(counter: int = 1) -> GossipRecord:
-    return record("n1", term=1, counter=counter)._replace(leader=NodeId("n1"))
+    return structs.replace(record("n1", term=1, counter=counter), leader=NodeId("n1"))
 
 
 class Scripted:
@@ -121,7 +122,12 @@ def test_news_at_second_hand_binds_nobody_to_refuse_a_vote() -> None:
         Message("n1", "n0", RequestId(1), Term(1), (), Heartbeat()),
         Message("n1", "n0", RequestId(1), Term(0), (leader_record(),), Heartbeat()),
         Message(
-            "n1", "n0", RequestId(1), Term(1), (leader_record()._replace(leader=None),), Heartbeat()
+            "n1",
+            "n0",
+            RequestId(1),
+            Term(1),
+            (structs.replace(leader_record(), leader=None),),
+            Heartbeat(),
         ),
         Message("n2", "n0", RequestId(1), Term(1), (leader_record(),), Heartbeat()),
     ],
@@ -160,8 +166,8 @@ def leading() -> Scripted:
             given = Message(message.target, "n0", number, Term(term), (), vote)
             node.node.step(given, Nanos(3_000 * MS))
     node.drain()
-    held = leader_record(2)._replace(
-        leader=NodeId("n0"), last=Position(Term(1), node.node.status.last.index)
+    held = structs.replace(
+        leader_record(2), leader=NodeId("n0"), last=Position(Term(1), node.node.status.last.index)
     )
     node.hear(3_000, "n1", HeartbeatReply(), held, number=0)
     status = node.node.status

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
     Memberships,
@@ -112,7 +113,9 @@ def test_leadership_goes_only_to_a_log_as_long_as_the_leaders() -> None:
     assert not RULES.may_take_over(record(A, last, term=1), last, Term(2))
     assert not RULES.may_take_over(record(A, at(2, 4), term=2), last, Term(2))
     assert not RULES.may_take_over(None, last, Term(2))
-    assert not RULES.may_take_over(record(A, last, term=2)._replace(recovering=True), last, Term(2))
+    assert not RULES.may_take_over(
+        structs.replace(record(A, last, term=2), recovering=True), last, Term(2)
+    )
 
 
 def status(role: str, term: int, membership: Membership, *, committed: bool = True) -> Status:

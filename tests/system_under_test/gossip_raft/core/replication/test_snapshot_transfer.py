@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import random
-from dataclasses import replace
 
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import SnapshotChunk
@@ -94,7 +94,7 @@ def test_an_image_with_another_digest_is_never_handed_out() -> None:
     _, source = source_with(snapshot(5, b"image"))
     transfer = SnapshotReceiver()
     chunk = ask(source, transfer, 40)
-    assert not transfer.add(replace(chunk, chunk=b"imagE"))
+    assert not transfer.add(structs.replace(chunk, chunk=b"imagE"))
     assert transfer.snapshot() is None
     assert transfer.add(ask(source, transfer, 40))
     assert transfer.snapshot() is not None
@@ -104,7 +104,7 @@ def test_chunks_that_make_no_sense_end_the_transfer() -> None:
     _, source = source_with(snapshot(5, b"image"))
     transfer = SnapshotReceiver()
     chunk = ask(source, transfer, 2)
-    assert not transfer.add(replace(chunk, offset=1))
-    assert not transfer.add(replace(chunk, chunk=b""))
-    assert not transfer.add(replace(chunk, chunk=b"imagery"))
+    assert not transfer.add(structs.replace(chunk, offset=1))
+    assert not transfer.add(structs.replace(chunk, chunk=b""))
+    assert not transfer.add(structs.replace(chunk, chunk=b"imagery"))
     assert transfer.next_pull(2).offset == 0

@@ -6,6 +6,7 @@ import random
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
@@ -26,7 +27,9 @@ Sources = dict[NodeId, NodeId | None]
 
 
 def record(node: NodeId, index: int, source: NodeId | None) -> GossipRecord:
-    return records.record(node, records.at(1, index), term=1)._replace(leader=LEADER, source=source)
+    return structs.replace(
+        records.record(node, records.at(1, index), term=1), leader=LEADER, source=source
+    )
 
 
 class Map:

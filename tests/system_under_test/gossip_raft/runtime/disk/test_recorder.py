@@ -64,7 +64,7 @@ def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) ->
     assert [type(event).__name__ for event in events] == [type(e).__name__ for e in EVENTS]
     for event, original in zip(events, EVENTS, strict=True):
         assert event.at > 0
-        for name in original.__dataclass_fields__:
+        for name in original.__struct_fields__:
             assert getattr(event, name) == getattr(original, name)
 
 

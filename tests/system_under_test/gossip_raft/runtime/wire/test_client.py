@@ -9,6 +9,7 @@ from typing import Any
 
 import grpc
 import pytest
+from msgspec import structs
 
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
@@ -81,7 +82,9 @@ class FakeNode:
         if self.body is None:
             call.refuse(grpc.StatusCode.UNAVAILABLE, "broken off")
             return
-        reply = message._replace(source=message.target, target=message.source, body=self.body)
+        reply = structs.replace(
+            message, source=message.target, target=message.source, body=self.body
+        )
         call.answer(self._codec.encode(reply))
 
     @asynccontextmanager

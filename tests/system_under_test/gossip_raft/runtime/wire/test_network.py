@@ -9,6 +9,7 @@ import grpc
 import grpc.aio
 import pytest
 import pytest_asyncio
+from msgspec import structs
 
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Cut
@@ -240,7 +241,7 @@ async def test_calls_to_a_silent_peer_are_bounded(
     monkeypatch.setattr(module, "IN_FLIGHT_MAX", 3)
     pull = message(PullEntries(ORIGIN, ORIGIN, 1, Nanos(60_000_000_000)))
     for request in range(10):
-        n0.network.send(pull._replace(request=RequestId(request)))
+        n0.network.send(structs.replace(pull, request=RequestId(request)))
     assert {(await n1.next()).request for _ in range(3)} == {0, 1, 2}
     assert len(n0.network._calls) == 3
 
