@@ -24,10 +24,10 @@ from hearsay.harness.run.store import RunDirectory
 from hearsay.harness.seeds import derive
 from hearsay.harness.systems.base import RunningSystem
 from hearsay.harness.systems.gossip_raft.system import LiveSystem
-from hearsay.harness.systems.own.fake_time import find_library
+from hearsay.harness.systems.own.faults.fake_time import find_library
+from hearsay.harness.systems.own.faults.syncs import build_library
 from hearsay.harness.systems.own.interface.system import System
 from hearsay.harness.systems.own.processes import ClockedForeignSystem, ForeignSystem
-from hearsay.harness.systems.own.syncs import build_library
 from hearsay.harness.wall_clock import RunClock
 from hearsay.histories.journal import JournalWriter
 from hearsay.nemesis import schedule as schedules

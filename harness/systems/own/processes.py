@@ -19,15 +19,15 @@ from hearsay.harness.errors import BadInput
 from hearsay.harness.systems.base import DeathWatch, all_of
 from hearsay.harness.systems.links import Proxied
 from hearsay.harness.systems.own.client import RoutedClient
-from hearsay.harness.systems.own.damage import Damaged
-from hearsay.harness.systems.own.fake_time import FakeTime, who_is_deaf
+from hearsay.harness.systems.own.faults.damage import Damaged
+from hearsay.harness.systems.own.faults.fake_time import FakeTime, who_is_deaf
+from hearsay.harness.systems.own.faults.named_files import OUTPUT
+from hearsay.harness.systems.own.faults.syncs import LIBRARY
 from hearsay.harness.systems.own.guarded import GuardedSystem
 from hearsay.harness.systems.own.interface.node import LOOPBACK, Node
 from hearsay.harness.systems.own.interface.system import System, overrides
 from hearsay.harness.systems.own.log_alarms import LogWatch
 from hearsay.harness.systems.own.member import Member
-from hearsay.harness.systems.own.named_files import OUTPUT
-from hearsay.harness.systems.own.syncs import LIBRARY
 from hearsay.harness.systems.own.user_code import UserCodeFailed
 from hearsay.harness.wall_clock import deadline_after, pause
 from hearsay.histories.cluster.event import Wait

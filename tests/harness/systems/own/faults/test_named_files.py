@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.systems.own.named_files import OUTPUT, SPARED, NamedFiles, content_size
+from hearsay.harness.systems.own.faults.named_files import OUTPUT, SPARED, NamedFiles, content_size
 
 PATTERNS = ("wal/*.wal", "*.log")
 TEXT = b'["k1", 23]\n'

@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from hearsay.harness.systems.own.full_disk import FullDisk
-from hearsay.harness.systems.own.named_files import NamedFiles
-from hearsay.harness.systems.own.syncs import SyncLog
+from hearsay.harness.systems.own.faults.full_disk import FullDisk
+from hearsay.harness.systems.own.faults.named_files import NamedFiles
+from hearsay.harness.systems.own.faults.syncs import SyncLog
 from hearsay.harness.wall_clock import deadline_after, pause
 from hearsay.nemesis.target import minority_size
 from hearsay.system_under_test.control import Evidence

@@ -16,7 +16,7 @@ from typing import Final
 
 from hearsay.harness.errors import BadInput
 from hearsay.harness.systems.own import launcher
-from hearsay.harness.systems.own.executable import why_deaf
+from hearsay.harness.systems.own.faults.executable import why_deaf
 from hearsay.harness.wall_clock import pause, utc_now
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing

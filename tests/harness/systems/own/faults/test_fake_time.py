@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.errors import BadInput
-from hearsay.harness.systems.own import fake_time
-from hearsay.harness.systems.own.fake_time import FakeTime, find_library
+from hearsay.harness.systems.own.faults import fake_time
+from hearsay.harness.systems.own.faults.fake_time import FakeTime, find_library
 from hearsay.harness.wall_clock import pause
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import SECOND, Nanos

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.harness.systems.own.faults.syncs import build_library
 from hearsay.harness.systems.own.file import load_system
 from hearsay.harness.systems.own.interface.settings import with_settings
 from hearsay.harness.systems.own.processes import ForeignSystem
-from hearsay.harness.systems.own.syncs import build_library
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.fault import FillDisk, FlipBit, LosePower, TearLog

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.systems.own.executable import why_deaf
+from hearsay.harness.systems.own.faults.executable import why_deaf
 
 HEADER = 64
 SEGMENT, SECTION = 56, 64

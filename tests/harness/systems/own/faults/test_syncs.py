@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.errors import BadInput
-from hearsay.harness.systems.own.named_files import NamedFiles
-from hearsay.harness.systems.own.syncs import SyncLog, build_library, inode_of
+from hearsay.harness.systems.own.faults.named_files import NamedFiles
+from hearsay.harness.systems.own.faults.syncs import SyncLog, build_library, inode_of
 
 WRITES = """
 import ctypes, mmap, os, sys

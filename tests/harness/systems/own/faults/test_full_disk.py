@@ -8,8 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from hearsay.harness.systems.own.full_disk import FullDisk
-from hearsay.harness.systems.own.syncs import build_library
+from hearsay.harness.systems.own.faults.full_disk import FullDisk
+from hearsay.harness.systems.own.faults.syncs import build_library
 
 NEEDS_ROOM = (
     "os.write(appended, b'more')",

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.harness.systems.own.syncs import SyncLog, inode_of
+from hearsay.harness.systems.own.faults.syncs import SyncLog, inode_of
 from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.gossip_raft.runtime.faults.damage import flip
 
