@@ -27,7 +27,7 @@ from hearsay.harness.report.from_run import store_verdict
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.harness.run.verdict_file import sentence, word
-from hearsay.harness.shrinking.from_live_run import closest, worlds
+from hearsay.harness.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.harness.shrinking.regression import Regression, pytest_file, shrunk, write_regression
 from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, simulate
@@ -37,7 +37,7 @@ from hearsay.histories.errors import HistoryError
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 CANARY_RUNS_MAX: Final = 50
-CLOSEST_WORLDS: Final = 10
+SIMILAR_RUNS_MAX: Final = 10
 """To shrink a live failure, at most this many simulated runs try to reproduce it."""
 
 
@@ -224,7 +224,7 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Shrunk:
     plan = next((plan for plan in plans if _fails_so(place, item, plan)), None)
     if plan is None:
         why = (
-            f"none of {CLOSEST_WORLDS} similar simulated runs failed in the same way"
+            f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
             if item.task.live
             else "a repeated run did not fail in the same way, so it is not deterministic"
         )
@@ -244,9 +244,9 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Shrunk:
 
 
 def _plan_from_live_run(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
-    """Return simulated runs that come close to the live run, at most ``CLOSEST_WORLDS``."""
+    """Return simulated runs that come close to the live run, at most ``SIMILAR_RUNS_MAX``."""
     run = RunDirectory(Path(place.store) / item.run)
-    return islice(worlds(closest(run, run.read_record())), CLOSEST_WORLDS)
+    return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 
 
 def _fails_so(place: WorkerSettings, item: Shrink, plan: Plan) -> bool:

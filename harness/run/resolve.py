@@ -124,7 +124,7 @@ def check_options(chosen: RunOptions) -> None:
             f"--rate: {calls} are more than {OPERATIONS_MAX:,} operations; lower --rate or --time"
         )
     if chosen.system is not None:
-        _check_foreign(chosen)
+        _check_own_system(chosen)
     elif chosen.settings:
         raise BadInput(f"--set {next(iter(chosen.settings))}: this needs --system")
     if chosen.reads not in READS:
@@ -134,7 +134,7 @@ def check_options(chosen: RunOptions) -> None:
     workload_of(chosen)
 
 
-def _check_foreign(chosen: RunOptions) -> None:
+def _check_own_system(chosen: RunOptions) -> None:
     """Raise ``BadInput`` if an option is set that only Hearsay's own cluster has."""
     ours = {
         "--bug": chosen.bug is not None,

@@ -24,7 +24,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 from hearsay.workloads.generators.scripted import script_of
 
 
-def closest(run: RunDirectory, record: RunRecord) -> Plan:
+def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     """Return the plan of a simulated run with the same calls and faults as the live ``run``.
 
     Raises:

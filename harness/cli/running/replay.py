@@ -17,7 +17,7 @@ from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.judging.analysis import analyze
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.shrinking.from_live_run import closest
+from hearsay.harness.shrinking.from_live_run import plan_from_live_run
 from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, fitting_schedule, read_plan, simulate
 from hearsay.harness.wall_clock import deadline_after
@@ -40,7 +40,8 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
         return run_one(record.config, schedule, runs, arguments, console).code
     if record.world is None:
         command = shlex.join(("hearsay", "replay", first.path.name, "--simulated"))
-        code, again = _simulated(closest(first, record), runs, command, arguments, console)
+        plan = plan_from_live_run(first, record)
+        code, again = _simulated(plan, runs, command, arguments, console)
         console.print(
             f"This simulated run is close to {first.path.name}, but not the same."
             f" 'hearsay replay {again.path.name}' repeats it exactly.",

@@ -23,7 +23,7 @@ from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.record import RunRecord
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.run.verdict_file import read_verdicts
-from hearsay.harness.shrinking.from_live_run import closest, worlds
+from hearsay.harness.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.harness.shrinking.regression import (
     Regression,
     pytest_file,
@@ -112,7 +112,7 @@ def _failing(
     if not run.verdict.exists():
         raise BadInput(f"{run.path}: not judged yet; to judge it: hearsay check {run.path.name}")
     wanted = _wanted(failures_in(read_verdicts(run.verdict)), chosen.anomaly, run)
-    for number, plan in enumerate(worlds(closest(run, record))):
+    for number, plan in enumerate(worlds(plan_from_live_run(run, record))):
         if number == chosen.runs or spent():
             console.print(
                 f"none of {number:,} similar simulated runs failed in the same way", style="yellow"

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.shrinking.from_live_run import closest, worlds
+from hearsay.harness.shrinking.from_live_run import plan_from_live_run, worlds
 from hearsay.harness.simulated.run import simulate
 from hearsay.histories.cluster.event import Invoked, Opened
 from hearsay.histories.journal import JournalWriter, read_journal
@@ -45,7 +45,7 @@ def calls_of(run: RunDirectory) -> list[tuple[int, object]]:
 
 
 def test_the_closest_simulated_run_makes_the_calls_of_the_live_one(live: RunDirectory) -> None:
-    plan = closest(live, live.read_record())
+    plan = plan_from_live_run(live, live.read_record())
     assert plan.script is not None
     asked = [(call.at_ns, call.call) for call in plan.script.calls]
     assert len(asked) > 20
@@ -66,11 +66,11 @@ def test_a_live_run_may_take_any_time_to_begin(live: RunDirectory, tmp_path: Pat
             assert not isinstance(event, Opened)
             journal.write(replace(event, time=Nanos(event.time + 60 * 10**9)))
     record = live.read_record()
-    assert closest(slow, record).script == closest(live, record).script
+    assert plan_from_live_run(slow, record).script == plan_from_live_run(live, record).script
 
 
 def test_other_worlds_differ_in_their_luck_only(live: RunDirectory) -> None:
-    first, second, third = islice(worlds(closest(live, live.read_record())), 3)
+    first, second, third = islice(worlds(plan_from_live_run(live, live.read_record())), 3)
     assert len({first.config.seed, second.config.seed, third.config.seed}) == 3
     assert first.script == second.script == third.script
     assert first.schedule == second.schedule
@@ -113,4 +113,4 @@ def test_what_cannot_be_simulated_is_said(live: RunDirectory) -> None:
     record = live.read_record()
     own = replace(record, config=replace(record.config, system="store.py"))
     with pytest.raises(BadInput, match=r"tested store\.py, and only Hearsay's own cluster"):
-        closest(live, own)
+        plan_from_live_run(live, own)
