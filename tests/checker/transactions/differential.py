@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import RULES_OUT, implied_by, ruled_out_by
+from hearsay.checker.consistency_models import implied_by, ruled_out_by
 from hearsay.checker.transactions.check import Judgement, judge
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
 from hearsay.histories.history import History
@@ -28,10 +28,6 @@ from tests.checker.transactions.oracle import (
     is_visible,
 )
 from tests.checker.transactions.random_histories import small_history, with_fewer_values
-
-CYCLES = frozenset(
-    kind for kind in RULES_OUT if kind.startswith("G") and kind not in {"G1a", "G1b"}
-)
 
 _PRINTED_EVERY = 1_000
 

@@ -59,7 +59,6 @@ from tests.system_under_test.gossip_raft.records import at, record
 
 N0, N1, N2 = MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 CONFIG = NodeConfig(id=N0, members=MEMBERS)
-TIMEOUT = CONFIG.election_timeout_min_ns
 LATER = Nanos(10 * CONFIG.election_timeout_max_ns)
 NO_OP = Entry(Term(1), LogIndex(1), None, ())
 

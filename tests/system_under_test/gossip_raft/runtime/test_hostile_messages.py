@@ -305,9 +305,6 @@ async def test_a_strangers_term_is_not_heeded_unless_its_log_is_longer(node: Nod
     assert structs.replace(state(node), term=before.term) == before
 
 
-REQUESTS = [body for body in BODIES if f"{body.__name__}" in {"PutEntries", "ReadKeys", "ReadLog"}]
-
-
 @settings(UNHURRIED)
 @given(st.data())
 def test_decoding_any_bytes_gives_a_message_or_a_codec_error(data: st.DataObject) -> None:
