@@ -57,8 +57,11 @@ class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def _one_or_several(kind: Any) -> Any:
-    """Return a type that accepts a ``kind`` or a tuple of them; leave list types unchanged."""
-    return kind if get_origin(kind) is list else kind | tuple[kind, ...]
+    """Return a type that accepts a ``kind`` or a tuple of them.
+
+    A list of "NAME=VALUE" is a single value, which may also be written as one text or as a table.
+    """
+    return kind | str | dict[str, Any] if get_origin(kind) is list else kind | tuple[kind, ...]
 
 
 _Options: Any = defstruct(

@@ -63,9 +63,12 @@ def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
     if option.field in ("options", "settings"):
         if isinstance(value, Mapping):
             value = [f"{name}={setting}" for name, setting in value.items()]
+        texts = value if isinstance(value, list | tuple) else [value]
+        if not all(isinstance(text, str) for text in texts):
+            raise BadInput(f"--{option.name}: {value!r} is not of the form NAME=VALUE")
         if option.field == "settings":
-            return _named_values(value)
-        return settings_of(workload_name, value)
+            return _named_values(texts)
+        return settings_of(workload_name, texts)
     if option.field == "faults" and isinstance(value, str):
         value = _kinds(value)
     try:

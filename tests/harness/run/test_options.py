@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import shlex
+import tomllib
 from pathlib import Path
 
 import msgspec
 import pytest
 from typer.main import get_command
 
-from hearsay.harness.campaign.spec import Matrix
+from hearsay.harness.campaign.spec import Matrix, combinations
 from hearsay.harness.cli.main import app
 from hearsay.harness.driver.planning import live_options
 from hearsay.harness.errors import BadInput
@@ -61,6 +62,21 @@ def test_commands_and_campaigns_take_the_same_options() -> None:
     assert {one.name for one in commands["run"].params} >= TYPED
     assert drawn <= {one.name for one in commands["simulate"].params}
     assert {*TYPED} - {"seed"} <= {*Matrix.__struct_fields__}
+
+
+@pytest.mark.parametrize("value", ['"burst=2"', '["burst=2"]', "{ burst = 2 }"])
+def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: str) -> None:
+    typed = tomllib.loads(f"option = {value}\nset = {value}")
+    expected = {"options": {"burst": 2}, "settings": {"burst": "2"}}
+    assert read_options(typed) == expected
+    matrix = msgspec.convert({"world": "live", "seeds": "1", **typed}, Matrix)
+    assert combinations(matrix) == [expected]
+
+
+@pytest.mark.parametrize("value", [2, [2]])
+def test_name_and_value_in_another_form_are_refused(value: object) -> None:
+    with pytest.raises(BadInput, match=r"--option: .* is not of the form NAME=VALUE"):
+        read_options({"option": value})
 
 
 @pytest.mark.parametrize("reads", ["lease", "local"])
