@@ -174,10 +174,17 @@ def _module(place: str) -> ModuleType:
 
 
 def _imported(place: str) -> ModuleType:
-    """Import the file or module ``place``; it is run only once, however often it is imported."""
+    """Import the file or module ``place``; it is run only once, however often it is imported.
+
+    Imports also look in the current directory, and beside the file.  They look there last, so that
+    a file of the user's never hides a package that Hearsay needs.
+    """
+    path = Path(place).resolve()
+    for folder in map(str, (path.parent, Path.cwd())):
+        if folder not in sys.path:
+            sys.path.append(folder)
     if not place.endswith(".py"):
         return importlib.import_module(place)
-    path = Path(place).resolve()
     known = sys.modules.get(path.stem)
     if known is not None and getattr(known, "__file__", None) == str(path):
         return known

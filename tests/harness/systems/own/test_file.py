@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -10,7 +12,7 @@ from hearsay import Client, Node, System
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.errors import BadInput
 from hearsay.harness.run.options import RunOptions
-from hearsay.harness.systems.own.file import prepare
+from hearsay.harness.systems.own.file import load_system, prepare
 
 
 class Base(System):
@@ -94,3 +96,17 @@ def test_a_run_remembers_what_its_system_promises_and_how_it_was_set() -> None:
     assert prepared(made, settings={"level": "regular"}).condition == "regular"
     assert prepared(made, condition="safe").condition == "safe"
     assert "--condition sequential" in prepared(made).command()
+
+
+@pytest.mark.parametrize("where", ["checks/importing.py", "importing_too:system"])
+def test_a_system_may_import_the_modules_of_its_project(
+    where: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "checks").mkdir()
+    (tmp_path / "checks" / "importing.py").write_text("from beside_it import system")
+    (tmp_path / "checks" / "beside_it.py").write_text("from at_the_root import system")
+    (tmp_path / "importing_too.py").write_text("from at_the_root import system")
+    (tmp_path / "at_the_root.py").write_text(f"from {__name__} import Base\nsystem = Base()")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [one for one in sys.path if one])
+    assert isinstance(load_system(where), Base)
