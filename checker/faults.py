@@ -38,8 +38,7 @@ def check_faults(events: Iterable[Event]) -> Verdict:
         detail = f"no fault is known to have taken effect: {told}"
         return Inconclusive(Cause.NOTHING_TO_CHECK, detail)
     left_out = (("without effect", len(vain)), ("with unknown effect", len(doubtful)))
-    what = "fault took effect" if proven == 1 else "faults took effect"
-    return concluded((), Observations(used=proven, what=what, left_out=left_out))
+    return concluded((), Observations(used=proven, what="faults took effect", left_out=left_out))
 
 
 def fates(events: Iterable[Event]) -> tuple[PlannedFault, ...]:

@@ -81,10 +81,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
         return Inconclusive(
             Cause.INCOMPLETE_EVIDENCE, "the run ended before the cluster could settle"
         )
-    what = (
-        "time that the cluster settled" if len(settled) == 1 else "times that the cluster settled"
-    )
-    observed = Observations(used=len(settled), what=what)
+    observed = Observations(used=len(settled), what="times that the cluster settled")
     return concluded(anomalies, observed, settled[-1].detail if settled else "")
 
 

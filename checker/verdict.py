@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final, TypeAlias, assert_never
 
+from hearsay.histories.quantities import counted_phrase
+
 
 class Cause(Enum):
     """Why a check could not decide."""
@@ -94,7 +96,7 @@ class Observations:
     @property
     def left_out_in_words(self) -> str:
         """Describe ``left_out``, as in "left out: 3 reads without an answer"; "" if it is empty."""
-        reasons = ", ".join(f"{count:,} {reason}" for reason, count in self.left_out if count)
+        reasons = ", ".join(counted_phrase(count, why) for why, count in self.left_out if count)
         return f"left out: {reasons}" if reasons else ""
 
 
@@ -165,7 +167,7 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
             Cause.NOTHING_TO_CHECK,
             f"nothing was observed: no {observed.what}{details and f' ({details})'}",
         )
-    counted = f"{observed.used:,} {observed.what}"
+    counted = counted_phrase(observed.used, observed.what)
     return Valid(observed, _listed(counted, note, observed.left_out_in_words))
 
 

@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from hearsay.histories.op import SECOND
 
 _UNITS: Final = ((SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"))
+_PLURAL_ENDING: Final = re.compile(r"(ies|(?<=o)es|s)\b")
+_SINGULAR_CLAUSES: Final = {
+    " that are ": " that is ",
+    " that were ": " that was ",
+    " that do ": " that does ",
+    " that name ": " that names ",
+    " that also write": " that also writes",
+}
 
 
 def counted(number: int, noun: str) -> str:
@@ -15,6 +24,19 @@ def counted(number: int, noun: str) -> str:
         return f"1 {noun}"
     plural = noun[:-1] + "ies" if noun.endswith("y") and noun[-2] not in "aeiou" else noun + "s"
     return f"{number:,} {plural}"
+
+
+def counted_phrase(number: int, plural: str) -> str:
+    """Return a number with a phrase that is given in the plural: "1 read that was stale"."""
+    ending = _PLURAL_ENDING.search(plural)
+    if number != 1 or ending is None:
+        return f"{number:,} {plural}"
+    noun = plural[: ending.start()] + ("y" if ending[0] == "ies" else "")
+    rest = plural[ending.end() :]
+    for clause, singular in _SINGULAR_CLAUSES.items():
+        if rest.startswith(clause):
+            rest = singular + rest.removeprefix(clause)
+    return f"1 {noun}{rest}"
 
 
 def how_often(times: int) -> str:

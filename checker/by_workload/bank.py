@@ -18,6 +18,7 @@ from hearsay.histories.call import Ok, Transfer, Txn, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_key, describe_value
 from hearsay.histories.op import Op
+from hearsay.histories.quantities import counted
 
 _SOURCE = "Jepsen, bank"
 
@@ -56,7 +57,7 @@ class BankChecker:
             else:
                 tally.used += observing
             found += self._wrong(whole)
-        return concluded(found, tally.observed(history), f"{accounts:,} accounts")
+        return concluded(found, tally.observed(history), counted(accounts, "account"))
 
     def _wrong(self, seen: list[tuple[Op, Seen]]) -> Iterator[Anomaly]:
         total: Fraction | int | None = self.total

@@ -23,6 +23,7 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
+from hearsay.histories.quantities import counted
 from hearsay.histories.values import identity
 
 _SOURCE = "Bouajjani et al. 2017"
@@ -61,7 +62,7 @@ class CausalChecker:
         tally = Tally("reads that saw a value")
         tally.used = sum(observes(op.call, op.outcome) for op in order.ops)
         writes = sum(isinstance(op.call, Write) for op in order.ops)
-        return concluded(found, tally.observed(history), f"{writes:,} writes")
+        return concluded(found, tally.observed(history), counted(writes, "write"))
 
 
 @dataclass(slots=True)

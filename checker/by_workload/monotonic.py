@@ -75,7 +75,7 @@ def _seen(
             by_key.setdefault(key, []).append((op, number))
         others = [value for key, value in kept.items() if key not in numbers]
         tally.left_out["answers of nil"] += others.count(None)
-        tally.left_out["answers that are not numbers"] += len(others) - others.count(None)
+        tally.left_out["answers that are not a number"] += len(others) - others.count(None)
     return by_key, together
 
 

@@ -14,6 +14,7 @@ from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Wr
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import Op
+from hearsay.histories.quantities import counted
 from hearsay.histories.values import identity, same
 
 
@@ -51,7 +52,7 @@ class LongForkChecker:
                 f"{describe_key(key)} had two values, but this check needs keys that are written "
                 "only once",
             )
-        return concluded(found, tally.observed(history), f"{len(groups):,} groups of keys")
+        return concluded(found, tally.observed(history), f"{counted(len(groups), 'group')} of keys")
 
 
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
@@ -143,7 +144,7 @@ class CausalReverseChecker:
             missed = None if latest is None else writes.missed(latest, set(seen), asked)
             if latest is not None and missed is not None:
                 found.append(_reversed(op, missed, latest))
-        return concluded(found, tally.observed(history), f"{len(writes.of):,} writes")
+        return concluded(found, tally.observed(history), counted(len(writes.of), "write"))
 
 
 _Name: TypeAlias = tuple[str, Hashable]

@@ -16,6 +16,7 @@ from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import FOREVER, Nanos, Op
+from hearsay.histories.quantities import counted
 from hearsay.histories.values import identity
 
 _SOURCE = "Terry et al. 1994"
@@ -96,7 +97,9 @@ class SessionChecker:
                     told.add((kind, evidence[-1].process))
                     found.append(_anomaly(kind, key, evidence))
             sessions += len(by_process)
-        return concluded(found, tally.observed(history), f"{sessions:,} sessions, each on one key")
+        return concluded(
+            found, tally.observed(history), f"{counted(sessions, 'session')}, each on one key"
+        )
 
 
 def _repeated(appends: Sequence[_Appended]) -> Op | None:

@@ -40,6 +40,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteTold,
 )
+from hearsay.histories.quantities import counted
 
 
 class MalformedTrace(ValueError):
@@ -119,8 +120,8 @@ class RaftMonitor:
         return concluded(
             (),
             Observations(used=self._events, what="node events"),
-            f"{len(self._nodes)} nodes,"
-            f" {cluster.committed.index:,} entries committed,"
+            f"{counted(len(self._nodes), 'node')},"
+            f" {counted(cluster.committed.index, 'entry')} committed,"
             f" terms with a leader: {len(cluster.leaders):,}",
         )
 

@@ -56,6 +56,6 @@ def _statistics_line(analysis: Analysis) -> str:
     unanswered = f"; up to {outage / 1e9:.1f} s without an answer" if outage else ""
     faults = counted(len(analysis.history.suffered), "fault")
     return (
-        f"{counts.total:,} operations: {counts.ok:,} ok, {counts.failed:,} failed,"
+        f"{counted(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown; {faults}{unanswered}"
     )

@@ -159,7 +159,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     for line in anomaly.details[:details_max]:
         yield _shortened(f"    {line}")
     if len(anomaly.details) > details_max:
-        yield f"    ... and {len(anomaly.details) - details_max} more lines"
+        yield f"    ... and {counted(len(anomaly.details) - details_max, 'more line')}"
 
 
 def _both_ends(details: Sequence[str]) -> Sequence[str]:
@@ -186,7 +186,7 @@ def _evidence_lines(
     for index in first:
         yield f"    op {index}: {describe_op(history.op(index), clock)}"
     if left_out:
-        yield f"    ... {left_out:,} more operations, then"
+        yield f"    ... {counted(left_out, 'more operation')}, then"
     for index in last:
         yield f"    op {index}: {describe_op(history.op(index), clock)}"
 

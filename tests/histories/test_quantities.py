@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.histories.quantities import counted, describe_duration, how_often
+from hearsay.histories.quantities import counted, counted_phrase, describe_duration, how_often
 
 
 @pytest.mark.parametrize(
@@ -32,3 +32,20 @@ def test_counts_agree_with_their_nouns() -> None:
 
 def test_how_often_something_happened_is_a_word_if_there_is_one() -> None:
     assert [how_often(times) for times in (0, 1, 2000)] == ["never", "once", "2,000 times"]
+
+
+@pytest.mark.parametrize(
+    ("plural", "singular"),
+    [
+        ("answers that revealed state", "answer that revealed state"),
+        ("polled messages", "polled message"),
+        ("entries read", "entry read"),
+        ("echoes", "echo"),
+        ("answers that are not whole", "answer that is not whole"),
+        ("elements of queues that were not drained", "element of queues that were not drained"),
+        ("without effect", "without effect"),
+    ],
+)
+def test_a_phrase_is_put_in_the_singular_for_one(plural: str, singular: str) -> None:
+    assert counted_phrase(1, plural) == f"1 {singular}"
+    assert counted_phrase(2_000, plural) == f"2,000 {plural}"

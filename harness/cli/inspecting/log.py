@@ -19,6 +19,7 @@ from hearsay.harness.run.log import SOURCES, LogLine, RunLog, read_run_log
 from hearsay.harness.run.store import RunStore
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
+from hearsay.histories.quantities import counted
 
 COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
 
@@ -74,7 +75,9 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
         console.print(Text(text, style="bold reverse" if marked else COLOURS[line.source]))
     for path, count in log.untimed.items():
         console.print(
-            f"({count} lines of {path} have no time and are left out)", style="dim", markup=False
+            f"(left out: {counted(count, 'line')} of {path} without a time)",
+            style="dim",
+            markup=False,
         )
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")

@@ -171,7 +171,7 @@ class _Screen:
         self._counts.update(ran.verdict for ran in before.values())
         goes_on = f", {len(before):,} of them made before the interruption" if before else ""
         self._console.print(
-            f"campaign {directory.name}: {len(self._tasks):,} runs{goes_on}", markup=False
+            f"campaign {directory.name}: {counted(len(self._tasks), 'run')}{goes_on}", markup=False
         )
 
     def __enter__(self) -> Self:
@@ -236,7 +236,9 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
             console.print(f"    {line}", markup=False)
         console.print(f"    repeat  {group.members[0].command}", markup=False)
     counts = ", ".join(f"{count:,} {name}" for name, count in summary.counts.items() if count)
-    console.print(f"{summary.done:,} of {summary.tasks:,} runs: {counts or 'none'}", markup=False)
+    console.print(
+        f"{summary.done:,} of {counted(summary.tasks, 'run')}: {counts or 'none'}", markup=False
+    )
     style = f"bold {COLOURS.get(summary.verdict, 'magenta')}"
     console.print(f"{summary.verdict.capitalize()}: {sentence(summary)}", style=style, markup=False)
     if summary.ending is not Ending.COMPLETE:

@@ -34,6 +34,7 @@ from hearsay.harness.shrinking.shrink import Failure, Shrinking, Spent, failures
 from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, read_plan, simulate
 from hearsay.harness.wall_clock import deadline_after, spent_after
+from hearsay.histories.quantities import counted
 
 JUDGING_SECONDS: Final = 30.0
 
@@ -76,7 +77,9 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
     if shrinking.best.script is None:
         console.print(f"{outcome} before anything was shrunk", style="yellow")
         return ExitCode.INCONCLUSIVE
-    console.print(f"{outcome} after {shrinking.runs:,} runs: {_size(shrinking.best)}", style="bold")
+    console.print(
+        f"{outcome} after {counted(shrinking.runs, 'run')}: {_size(shrinking.best)}", style="bold"
+    )
     regression = regression_of(shrinking.best, shrinking.failure)
     for line in regression.story:
         console.print(f"  {line}", markup=False)
@@ -155,7 +158,7 @@ def _show(status: Status, now: Shrinking) -> None:
 
 
 def _size(plan: Plan) -> str:
-    return f"{steps_of(plan):,} steps, {plan.config.nodes} nodes"
+    return f"{counted(steps_of(plan), 'step')}, {counted(plan.config.nodes, 'node')}"
 
 
 def _store(

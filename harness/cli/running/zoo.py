@@ -215,7 +215,7 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
             quiet = (
                 "nothing found" if not row.caught else f"WRONGLY ACCUSED of {'; '.join(row.found)}"
             )
-            console.print(f"correct nodes: {quiet} in {runs:,} runs")
+            console.print(f"correct nodes: {quiet} in {counted(runs, 'run')}")
         elif row.disappoints:
             console.print(
                 f"{row.bug} was missed, although random search usually finds it", style="red"

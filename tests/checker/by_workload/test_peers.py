@@ -139,8 +139,8 @@ def test_what_was_left_out_is_told_with_its_reason() -> None:
         ("reads that name no accounts", 1),
     )
     assert verdict.note == (
-        "1 snapshots; 2 accounts; left out: 1 transactions that also write, "
-        "1 reads that name no accounts"
+        "1 snapshot; 2 accounts; left out: 1 transaction that also writes, "
+        "1 read that names no accounts"
     )
 
 
