@@ -27,7 +27,7 @@ from hearsay.harness.systems.gossip_raft.system import LiveSystem
 from hearsay.harness.systems.own.faults.fake_time import find_library
 from hearsay.harness.systems.own.faults.syncs import build_library
 from hearsay.harness.systems.own.interface.system import System
-from hearsay.harness.systems.own.processes import ClockedForeignSystem, ForeignSystem
+from hearsay.harness.systems.own.processes import ClockedOwnSystem, OwnSystem
 from hearsay.harness.wall_clock import RunClock
 from hearsay.histories.journal import JournalWriter
 from hearsay.nemesis import schedule as schedules
@@ -101,19 +101,19 @@ async def run_live(
                 )
                 if monitor is not None:
                     live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
-                if isinstance(running, ForeignSystem):
+                if isinstance(running, OwnSystem):
                     running.theirs.check()
                     running.theirs.on_wrong = live.interrupt
                     running.on_alarm = live.log_alarmed
                 problem = await _interruptible(live)
-        if isinstance(running, ForeignSystem):
+        if isinstance(running, OwnSystem):
             running.theirs.check()
     except UnsupportedFault as error:
         raise BadInput(f"--faults: {error}") from error
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
     seal(run)
-    if isinstance(running, ForeignSystem) and running.theirs.wrong is not None:
+    if isinstance(running, OwnSystem) and running.theirs.wrong is not None:
         return Incomplete(running.theirs.wrong, ExitCode.BAD_INPUT)
     return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
 
@@ -138,9 +138,9 @@ def _system(
         return LiveSystem(config, chosen, run.nodes, rng)
     faults = [step.fault for step in schedule.steps]
     needs_library = any(isinstance(fault, LosePower | FillDisk) for fault in faults)
-    make: Callable[..., ForeignSystem] = ForeignSystem
+    make: Callable[..., OwnSystem] = OwnSystem
     if any(isinstance(fault, ClockFault) for fault in faults):
-        make = partial(ClockedForeignSystem, library=find_library())
+        make = partial(ClockedOwnSystem, library=find_library())
     return make(
         *(theirs, config.nodes, run.nodes, rng),
         contact=clients_of(config).clients,

@@ -64,7 +64,7 @@ CLASH: Final = "libfaketime: Cannot recover"
 """What libfaketime prints if a program asks for the time too early, as jemalloc does."""
 
 
-class ForeignSystem(Proxied, Damaged):
+class OwnSystem(Proxied, Damaged):
     """A user's system, whose nodes and links can suffer faults."""
 
     def __init__(
@@ -490,7 +490,7 @@ def _hand_over(directory: Path, user: str) -> None:
         ) from error
 
 
-class ClockedForeignSystem(ForeignSystem):
+class ClockedOwnSystem(OwnSystem):
     """A user's system whose nodes can also have wrong clocks, by means of libfaketime."""
 
     def __init__(

@@ -13,7 +13,7 @@ import pytest
 from hearsay.harness.systems.own.file import load_system
 from hearsay.harness.systems.own.interface.settings import with_settings
 from hearsay.harness.systems.own.interface.system import System
-from hearsay.harness.systems.own.processes import ForeignSystem
+from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.histories.call import Add, GenerateId, Indeterminate, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.partition import isolate
@@ -39,12 +39,12 @@ def running(command: str) -> System:
 
 def cluster(
     directory: Path, workload: str, command: str, *, nodes: int = 3
-) -> AbstractAsyncContextManager[ForeignSystem]:
+) -> AbstractAsyncContextManager[OwnSystem]:
     rng = random.Random(1)
-    return ForeignSystem(running(command), nodes, directory, rng, workload=workload)
+    return OwnSystem(running(command), nodes, directory, rng, workload=workload)
 
 
-async def broadcast_in_a_partition(system: ForeignSystem) -> None:
+async def broadcast_in_a_partition(system: OwnSystem) -> None:
     """Send 1 to all nodes, and 2 while ``n0`` is cut off from the others."""
     client = system.client(PROCESS, 1)
     assert await client.call(Add("k0", 1)) == Ok()
@@ -94,7 +94,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
     theirs = running(program("storing.py"))
     for run in ("first", "second"):
         directory, rng = tmp_path / run, random.Random(1)
-        async with ForeignSystem(theirs, 1, directory, rng, workload="unique-ids") as system:
+        async with OwnSystem(theirs, 1, directory, rng, workload="unique-ids") as system:
             client = system.client(PROCESS, 0)
             assert await client.call(GenerateId("ids")) == Ok((1,))
             await client.close()

@@ -15,7 +15,7 @@ import pytest
 
 from hearsay.harness.systems.own.interface.node import Node
 from hearsay.harness.systems.own.interface.system import Client, System
-from hearsay.harness.systems.own.processes import ForeignSystem
+from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from tests.harness.cli.hearsay import ROOT
@@ -69,9 +69,9 @@ def survivors(mark: str) -> Iterator[int]:
                 yield int(entry.name)
 
 
-def run_of(program: str, path: Path) -> tuple[ForeignSystem, str]:
+def run_of(program: str, path: Path) -> tuple[OwnSystem, str]:
     mark = f"mark-of-{path}"
-    return ForeignSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
+    return OwnSystem(Program(program, mark), 1, path / "nodes", random.Random(1)), mark
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 
 from hearsay import Client, Node, System
 from hearsay.harness.systems.own import processes
-from hearsay.harness.systems.own.processes import ForeignSystem
+from hearsay.harness.systems.own.processes import OwnSystem
 
 pytestmark = pytest.mark.live
 
@@ -41,7 +41,7 @@ class Recovering(System):
 
 async def test_a_restart_is_over_when_the_node_is_ready(tmp_path: Path) -> None:
     recovering = Recovering()
-    async with ForeignSystem(recovering, 1, tmp_path, random.Random(1)) as system:
+    async with OwnSystem(recovering, 1, tmp_path, random.Random(1)) as system:
         (node,) = system.nodes
         await system.kill(node)
         recovering.refusals_left = 3
@@ -54,7 +54,7 @@ async def test_a_node_that_never_recovers_does_not_stop_the_run(
 ) -> None:
     monkeypatch.setattr(processes, "RECOVERY_MAX_S", 0)
     recovering = Recovering()
-    async with ForeignSystem(recovering, 1, tmp_path, random.Random(1)) as system:
+    async with OwnSystem(recovering, 1, tmp_path, random.Random(1)) as system:
         (node,) = system.nodes
         await system.kill(node)
         recovering.refusals_left = 1_000_000

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hearsay import Client, Node, System
-from hearsay.harness.systems.own.processes import ForeignSystem
+from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.system_under_test.control import Link
 
 pytestmark = pytest.mark.live
@@ -79,7 +79,7 @@ class Greeters(System):
 
 async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Path) -> None:
     greeters = Greeters()
-    async with ForeignSystem(greeters, 3, tmp_path, random.Random(1)) as system:
+    async with OwnSystem(greeters, 3, tmp_path, random.Random(1)) as system:
         assert len({tuple(addresses) for addresses in greeters.told.values()}) == 1
         for one, other in combinations(system.nodes, 2):
             broken = await system.reset([Link(one, other)])

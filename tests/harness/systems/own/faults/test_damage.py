@@ -12,7 +12,7 @@ import pytest
 from hearsay.harness.systems.own.faults.syncs import build_library
 from hearsay.harness.systems.own.file import load_system
 from hearsay.harness.systems.own.interface.settings import with_settings
-from hearsay.harness.systems.own.processes import ForeignSystem
+from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.histories.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.fault import FillDisk, FlipBit, LosePower, TearLog
@@ -28,7 +28,7 @@ SYSTEM = ROOT / "tests" / "harness" / "systems" / "own" / "sets_on_disk.py"
 ELEMENTS = range(1, 50)
 
 
-class Watched(ForeignSystem):
+class Watched(OwnSystem):
     """A system of which each node has a set with some elements, and whose deaths are counted."""
 
     deaths: tuple[str, ...] = ()
