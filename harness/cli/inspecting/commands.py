@@ -133,7 +133,7 @@ def history(
     ] = None,
     outcome: Annotated[
         list[str] | None,
-        typer.Option(help="Show only operations with this outcome: ok, fail or info."),
+        typer.Option(help="Show only operations with this outcome: ok, failed or unknown."),
     ] = None,
     around: AroundOption = None,
     within: WithinOption = 100.0,

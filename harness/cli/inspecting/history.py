@@ -29,7 +29,8 @@ from hearsay.histories.notation import (
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.quantities import counted
 
-OUTCOMES: Final = {"ok": Ok, "fail": Failed, "info": Indeterminate}
+OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
+_JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
 COLOURS: Final = {Ok: "", Failed: "dim", Indeterminate: "yellow"}
 
 
@@ -62,10 +63,11 @@ class HistoryOptions:
         Raises:
             BadInput: An outcome is not one of ``OUTCOMES``.
         """
-        for outcome in self.outcomes:
+        outcomes = [_JEPSENS_OUTCOMES.get(outcome, outcome) for outcome in self.outcomes]
+        for outcome in outcomes:
             if outcome not in OUTCOMES:
                 raise BadInput(f"--outcome: {not_one_of(outcome, OUTCOMES)}")
-        kinds = tuple(OUTCOMES[outcome] for outcome in self.outcomes)
+        kinds = tuple(OUTCOMES[outcome] for outcome in outcomes)
         begin = None if self.begin_s is None else self.begin_s * 1e9
         end = None if self.end_s is None else self.end_s * 1e9
         return lambda op: (

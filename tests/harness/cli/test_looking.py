@@ -60,6 +60,7 @@ def test_operations_are_chosen_by_key_process_function_outcome_and_time(
     assert {row["process"] for row in rows(store, "--process", "3")} == {3}
     reads = rows(store, "--f", "read", "--outcome", "ok")
     assert 0 < len(reads) < len(history.ops)
+    assert rows(store, "--outcome", "unknown") == rows(store, "--outcome", "info")
     window = rows(store, "--from", "2", "--to", "3")
     assert [row["index"] for row in window] == [
         op.index for op in history.ops if op.invoked <= 3e9 and op.completed >= 2e9
@@ -76,7 +77,7 @@ def test_a_history_file_is_shown_like_a_run(run: RunDirectory, history: History)
 def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
     done = hearsay_here("history", "latest", "--outcome", "maybe", "--store", store)
     assert done.returncode == ExitCode.BAD_INPUT
-    assert done.stderr.startswith("hearsay: --outcome: 'maybe' is not one of ok, fail, info")
+    assert done.stderr.startswith("hearsay: --outcome: 'maybe' is not one of ok, failed, unknown")
 
 
 def test_a_key_that_is_none_is_refused(store: Path) -> None:
