@@ -41,7 +41,7 @@ _REPLICATION: Final = {
 
 _LIFE: Final = {
     "unexpected death": "a node runs until a fault or an operator ends it",
-    "log alarm": "a node never logs what its system's description lists as an alarm",
+    "log alarm": "a node never logs a line that matches System.log_alarms",
     "never settles": "once every fault is healed, one node leads and all nodes agree",
     "forgets": "a node that restarts still has what it had written",
     "no leader": "nodes that are a majority and reach each other elect a leader",
@@ -148,7 +148,7 @@ _TRANSACTIONS: Final = {
     "ends before the other begins",
     "no-serial-order": "transactions behave as if executed one after another",
     "monotonic-reads-violation": "within a session, reads never go back in time",
-    "monotonic-writes-violation": "everybody sees the writes of a session in their order",
+    "monotonic-writes-violation": "all see a session's writes in the order in which it made them",
     "read-your-writes-violation": "a session sees its own writes",
     "writes-follow-reads-violation": "the writes of a session come after those that it has read",
 }

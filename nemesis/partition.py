@@ -71,9 +71,7 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     """
     count = len(order)
     if 1 < count < RING_MIN:
-        raise ImpossibleShape(
-            f"majorities-ring needs at least {RING_MIN} nodes (or only one), not {count}"
-        )
+        raise ImpossibleShape(f"majorities-ring needs at least {RING_MIN} nodes, not {count}")
     reach = (count // 2 + 1) // 2
     return frozenset().union(
         *(

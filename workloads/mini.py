@@ -43,7 +43,9 @@ class MiniOptions:
 
     keys_active: int = option(5, "keys in use at one time", least=2, most=1000)
     writes_per_key: int = option(40, "writes after which a key is replaced by a new one", least=1)
-    writes_percent: int = option(50, "percentage of read keys that are then written", most=100)
+    writes_percent: int = option(
+        50, "chance in percent that a key is written after it is read", most=100
+    )
     final_keys_max: int = option(20, "how many of the latest keys are read at the end", least=1)
 
 

@@ -74,7 +74,9 @@ class TxnOptions:
         most=100,
     )
     final_keys_max: int = option(20, "how many of the latest keys are read at the end", least=1)
-    history: Extent = option(Extent.WHOLE, "whether histories contain all writes")
+    history: Extent = option(
+        Extent.WHOLE, "partial: values may come from writes outside the history"
+    )
 
 
 @dataclass(frozen=True, slots=True)

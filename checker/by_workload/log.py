@@ -124,7 +124,8 @@ class _Log:
                 if name == EMPTY:
                     self.empty.add(place)
                     if by is op and len(self.empty) > attempted[EMPTY]:
-                        text = f"{describe_key(self.key)} has too many entries without content"
+                        what = "more entries without content than were sent"
+                        text = f"{describe_key(self.key)} has {what}"
                         yield self._anomaly("unexpected-entry", (op,), text)
                     continue
                 if self.places.setdefault(name, place) != place:
@@ -196,9 +197,7 @@ class _Log:
             if not seen:
                 continue
             if last is not None and last[0] > min(seen):
-                text = (
-                    "an entry is in front of another one that was acknowledged before it was sent"
-                )
+                text = "an entry was sent after another was acknowledged, but stands before it"
                 found.append(self._anomaly("out-of-order", (last[1], op), text))
             if max(seen) < end:
                 # The log was read without a gap up to this later batch: what is missing is lost.
@@ -219,7 +218,7 @@ class _Log:
             for _ in range(batch.count(EMPTY))
         ]
         if len(due) > len(self.empty):
-            text = f"{describe_key(self.key)} has too few entries without content"
+            text = f"{describe_key(self.key)} lacks an acknowledged entry without content"
             yield self._anomaly("lost-entry", (*due, read[-1]), text)
 
     def _lost(self, op: Op, later: Op) -> Anomaly:

@@ -66,7 +66,7 @@ class Group:
         return sum(self.finding in one.found for one in self.again)
 
     def takes(self, failure: Ran) -> bool:
-        """Return whether ``failure`` fits: it had all faults that the first member needs.
+        """Return whether ``failure`` belongs here: it had all faults that the first member needs.
 
         Until the first member has been shrunk, nobody knows which faults it needs.  So every
         failure with the same finding fits.
@@ -115,8 +115,7 @@ def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
 def to_run_again(
     groups: Iterable[Group], tasks: Mapping[int, Task], reruns: int
 ) -> list[tuple[Ran, int]]:
-    """Return live failures to repeat, one for each group, with the numbers of the missing
-    attempts.
+    """Return a live failure of each group to repeat, with the numbers of the attempts still due.
 
     Simulated runs are not repeated: they are deterministic, which shrinking verifies.
     """

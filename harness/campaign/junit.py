@@ -15,7 +15,7 @@ _TAGS: Final = {"invalid": "failure", "inconclusive": "error", "environment": "e
 
 
 def junit(campaign: str, tasks: Sequence[Task], findings: Findings) -> bytes:
-    """Return the contents of the file.
+    """Return the results of a campaign as the contents of a JUnit file.
 
     Runs without a verdict are errors, so that nobody mistakes them for passed tests.
     """

@@ -12,8 +12,10 @@ from hearsay.harness.workers import Crew
 
 
 class LocalWorkers:
-    """``jobs`` worker processes.  If one dies or takes too long, its item fails and it is
-    replaced.
+    """A pool of ``jobs`` worker processes.
+
+    A worker that dies or takes too long is replaced, and its item fails.
+
 
     Leaving the context ends the workers and whatever they started.
     """

@@ -216,8 +216,7 @@ class CampaignDirectory:
 
     @property
     def name(self) -> str:
-        """Return the name that runs of this campaign refer to, such as
-        "nightly/20261128T021700Z"."""
+        """Return the name by which runs refer to this campaign: "nightly/20261128T021700Z"."""
         return f"{self.path.parent.name}/{self.path.name}"
 
     @property

@@ -123,8 +123,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def read_spec(path: Path) -> tuple[Spec, str]:
-    """Read a campaign file, and check every combination of its options.  Also return the file's
-    text.
+    """Return the contents and the text of a campaign file; check every combination of options.
 
     Raises:
         BadInput: The file cannot be read or is wrong; the message names file, line and field.

@@ -91,8 +91,7 @@ Item: TypeAlias = Run | RunAgain | Shrink | Watch
 
 
 def perform(place: WorkerSettings, item: Item) -> Record:
-    """Perform an item and return its record.  An error during one run becomes the result of that
-    run.
+    """Perform an item and return its record; an error during a run becomes that run's result.
 
     Raises:
         EnvironmentFailure: The store cannot be used from here at all.

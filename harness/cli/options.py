@@ -77,8 +77,8 @@ FormatOption = Annotated[
     str | None,
     typer.Option(
         "--format",
-        help="Format of the file: journal, jepsen-edn, jepsen-json, porcupine-log or notation; "
-        "detected by default.",
+        help="Format of the file, such as journal, jepsen-edn or porcupine-log (docs/histories.md "
+        "lists all); detected by default.",
     ),
 ]
 WorkloadOption = Annotated[

@@ -40,7 +40,7 @@ _COLOURS: Final = {Ok: "good", Failed: "grey", Indeterminate: "bad"}
 
 
 def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
-    """Yield the file in pieces, one for each event.
+    """Yield the text of a trace for Perfetto in pieces, one for each event.
 
     An operation is as long as it took; an indeterminate one lasts until the end of the run.
     Operations that overlap lie in different lanes.  All times are on the clock of the history.

@@ -302,7 +302,7 @@ def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
 
 
 def weaker(condition: str | None) -> str | None:
-    """Return ``condition``, or ``None`` if it is linearizability, which is the default anyway."""
+    """Return ``condition`` if it is weaker than linearizability, the default; else ``None``."""
     return None if condition == LINEARIZABLE else condition
 
 

@@ -75,7 +75,7 @@ class RunSummary:
 
     @property
     def title(self) -> str:
-        """Return the last part of the name."""
+        """Return the name of the run's own directory, without the folders above it."""
         return self.name.rpartition("/")[2]
 
 

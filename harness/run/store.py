@@ -59,8 +59,7 @@ class RunDirectory:
 
     @property
     def clients(self) -> Path:
-        """Return the log of client requests in a live run
-        (``hearsay.harness.run.client_log``)."""
+        """Return the log of client requests in a live run (see ``client_log.py``)."""
         return self.path / "clients.jsonl"
 
     @property
@@ -73,8 +72,7 @@ class RunDirectory:
 
     @property
     def shrunk(self) -> Path:
-        """Return the file of a shrunk run with its steps
-        (``hearsay.harness.shrinking.regression``)."""
+        """Return the file of a shrunk run with its steps (see ``shrinking/regression.py``)."""
         return self.path / "shrunk.json"
 
     @property
@@ -216,8 +214,9 @@ class RunStore:
             os.utime(run.path.parent)
 
     def find(self, name: str) -> RunDirectory:
-        """Return the run that ``name`` means: a path, a name below the store, its last part, or a
-        link.
+        """Return the run that ``name`` means.
+
+        That is a path, a name below the store or its last part, or a link such as "latest".
 
         Raises:
             BadInput: There is no such run, or more than one.

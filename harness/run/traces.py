@@ -16,8 +16,7 @@ from hearsay.histories.journal import read_trace
 def read_traces(
     run: RunDirectory, record: RunRecord
 ) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
-    """Return the events of every node, on the clock of the journal, and warnings about missing
-    ones.
+    """Return every node's events, on the journal's clock, and warnings about missing traces.
 
     Raises:
         HistoryError: A trace is malformed.

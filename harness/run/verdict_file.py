@@ -76,7 +76,7 @@ def write_verdicts(path: Path, verdicts: Mapping[str, Verdict]) -> None:
 
 
 def encode_verdicts(verdicts: Mapping[str, Verdict]) -> bytes:
-    """Return the contents of the file, indented for people."""
+    """Return the contents of ``verdict.json``, indented for people."""
     whole = combine(verdicts.values())
     file = _VerdictFile(
         schema_version=SCHEMA_VERSION,
@@ -88,7 +88,7 @@ def encode_verdicts(verdicts: Mapping[str, Verdict]) -> bytes:
 
 
 def read_verdicts(path: Path) -> dict[str, Verdict]:
-    """Read a file; raise ``BadInput`` if it is malformed or of an unknown version."""
+    """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
     try:
         file = msgspec.json.decode(path.read_bytes(), type=_VerdictFile)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -8,7 +8,7 @@ from hearsay.histories.cluster import trace
 
 
 def describe_event(event: trace.NodeEvent) -> str:
-    """Return an event in words: "appended entry 7 of term 2" ..."""
+    """Return an event in words, such as "appended entry 7 of term 2"."""
     match event:
         case trace.Booted():
             how = ", after it lost its disk" if event.recovering else ""

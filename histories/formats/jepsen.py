@@ -95,7 +95,7 @@ class Jepsen:
             )
 
     def in_one_unit(self, entries: list[HistoryEntry]) -> list[HistoryEntry]:
-        """Convert whole times from seconds, too, if any time in the file had a fraction."""
+        """Take all times as seconds, not nanoseconds, if any time in the file had a fraction."""
         if not self.fractional:
             return entries
         return [

@@ -163,7 +163,7 @@ class TextFile:
     def broken(
         self, problem: str, place: Place | None = None, field: str | None = None
     ) -> MalformedHistory:
-        """Return the error for a problem at a place of this file."""
+        """Return the error to raise for ``problem``; it names this file and ``place``."""
         line, column = (None, None) if place is None else place
         return MalformedHistory(problem, file=str(self.path), line=line, column=column, field=field)
 

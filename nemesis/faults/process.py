@@ -85,9 +85,10 @@ class _CrashableKillable(Crashable, Killable, Protocol): ...
 
 
 class CrashAt(NodeFault, frozen=True, tag="crash-at"):
-    """A fault that ends the target's process right before an effect; undone by starting it again.
+    """A fault that ends the target's process at a crash point; undone by starting it again.
 
-    The crash comes before the ``count``-th effect of the kind ``moment``, counted from 1.
+    An *effect* is a step of a node, such as a write to its disk.  The crash comes right before the
+    ``count``-th effect of the kind ``moment``, counted from 1.
     """
 
     moment: Moment = Moment.ANY
@@ -111,7 +112,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
         ended = [node for node in nodes if await system.let_live(node)]
         await system.start(*nodes)
         if not ended:
-            return Evidence("no node reached that effect", effect=False)
+            return Evidence("no node reached the crash point", effect=False)
         return Evidence(f"restarted {', '.join(ended)}", effect=True)
 
     def _when(self) -> str:

@@ -41,7 +41,7 @@ def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> No
     vain = verdicts["faults"]
     assert isinstance(vain, Inconclusive)
     assert vain.cause is Cause.NOTHING_TO_CHECK
-    assert "had no effect: no node reached that effect" in vain.detail
+    assert "had no effect: no node reached the crash point" in vain.detail
     record = record_of(simulated.plan.config, "hearsay ...", (), 0, world=simulated.plan.world)
     run = write_run(RunStore(tmp_path), record, simulated)
     again = analyze(run, Budget())

@@ -26,8 +26,10 @@ from hearsay.histories.values import same
 
 
 class Told(NamedTuple):
-    """An explanation, and the parts of its headline: a ``name`` ("Stale read") and a ``brief``
-    account of who did what.  Both are empty if the sentence is all there is to say.
+    """An explanation, and the two parts of its headline.
+
+    These are a ``name`` ("Stale read") and a ``brief`` account of who did what.  Both are empty if
+    the sentence is all there is to say.
 
     ``failed`` holds operations that took effect although their clients were told that they failed.
     """

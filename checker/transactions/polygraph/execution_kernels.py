@@ -78,7 +78,8 @@ class State(NamedTuple):
         holder: Per key the transaction that began and is yet to write it, or -1.
         link: Shape (links, 2): which node must come before which, as was learned.
         link_after, link_before: Per node the last link that begins, or ends, there, or -1.
-        next_after, next_before: Per link the previous one of the same node, or -1.
+        next_after, next_before: Per link, the link before it that begins, or ends, at the
+            same node, or -1.
     """
 
     count: Array

@@ -70,7 +70,7 @@ def check(
     json: JsonOption = False,
     store: StoreOption = STORE,
 ) -> None:
-    """Declare two commands, ``check`` and ``explain``, which take the same options."""
+    """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
     from hearsay.harness.cli.inspecting.check import FileOptions, check_target
     from hearsay.harness.judging.question import CheckOptions, renamed_by
 

@@ -196,7 +196,8 @@ class _Screen:
                 if record.verdict != "valid":
                     self._say_failure(record)
             case Canary(seed=None, bug=bug):
-                self._console.print(f"the canary {bug} was not caught", style="bold yellow")
+                said = f"the planted bug {bug} (the canary) was not caught"
+                self._console.print(said, style="bold yellow")
             case Canary() | RanAgain() | Shrunk():
                 pass
             case _:

@@ -74,8 +74,7 @@ class ZooOptions:
     live: bool = False
 
     def check(self) -> None:
-        """Raise ``BadInput`` if an option is wrong or would change nothing; the message names
-        it."""
+        """Raise ``BadInput`` if an option is wrong or would change nothing."""
         for bug in self.bugs:
             if bug not in CATALOGUE and bug != CORRECT:
                 raise BadInput(not_a_bug(bug, CATALOGUE))

@@ -51,7 +51,7 @@ class GuardedClient:
 
     @property
     def asked(self) -> str:
-        """Return the node that the client's attribute ``asked`` names, or else its own node."""
+        """Return the node that the client says it asked (``Client.asked``), or else its own."""
         # A static lookup runs no code of the user, which could block.
         named = getattr_static(self._latest, "asked", None)
         return named if isinstance(named, str) and named in self._node.members else self._node.name

@@ -135,7 +135,7 @@ def integer(value: Data, entry: HistoryEntry) -> int:
 
 
 def in_words(value: Data) -> str:
-    """Return a key or an error as plain text: ``[:timeout 3]`` becomes "timeout 3" ..."""
+    """Return a key or an error as plain text: ``[:timeout 3]`` becomes the text timeout 3."""
     match value:
         case None:
             return ""

@@ -33,7 +33,7 @@ class Snapshots(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Presence(Snapshots):
-    """The form in which ``:write 3`` inserts a unique value, and ``:read`` returns all present.
+    """The form in which ``:write 3`` inserts a unique value, and ``:read`` returns all values.
 
     Each value becomes a register of its own, so a read is a snapshot of all registers that are ever
     written.

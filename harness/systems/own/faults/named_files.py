@@ -137,7 +137,7 @@ class NamedFiles:
         return whole
 
     def found(self) -> list[Path]:
-        """Return the files that match now and are not empty, without the log of the output."""
+        """Return the files that match now and are not empty, except the node's output log."""
         matching = {path for glob in self._patterns for path in self._directory.glob(glob)}
         theirs = matching - {self._directory / OUTPUT}
         return sorted(path for path in theirs if _size(path))

@@ -66,7 +66,7 @@ class SyncLog:
                 log.write(_RECORD.pack(*inode_of(path), path.stat().st_size))
 
     def sizes(self) -> Mapping[Inode, frozenset[int]] | None:
-        """Return the sizes at which each file was synced.
+        """Return the sizes that each file had when it was synced.
 
         Return ``None`` if the node also syncs in ways that the library cannot track.
         """

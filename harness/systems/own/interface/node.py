@@ -46,8 +46,10 @@ class Node:
     workload: str = ""
 
     def port(self, name: str | None = None) -> int:
-        """Return the port to use: in ``System.command`` the one on which the node must listen, in
-        all other methods the one to connect to.
+        """Return the number of one of the node's ports.
+
+        In ``System.command`` this is the port on which the node must listen.  In all other methods
+        it is the port to connect to.
 
         Hearsay keeps it reserved, so that no other program takes it while the node is down.  The
         node must therefore set SO_REUSEADDR on its socket, as most servers do.
