@@ -1,8 +1,8 @@
 """Inserts that clients make only if nothing is there (Jepsen's test of Adya's G2, by predicates).
 
-Each key has two cells.  A client reads both and adds an element to one, in one transaction.  Of all
-such transactions on a key, at most one may have found nothing.  The built-in store has no
-conditions, so the element is added whatever was found, and the next client finds it.
+Each key has two cells.  In one transaction, a client reads both and adds an element to one.  At
+most one such transaction on a key may find both cells empty.  Hearsay's own store cannot make a
+write depend on a read, so later transactions add their elements, too; that does no harm.
 
 Finds: two transactions that each missed what the other inserted, into the other cell (write skew)
 or into the same one (lost update), and whatever else is not serializable, such as reads of refused

@@ -388,10 +388,11 @@ class Replica:
         if self._leads != term:
             elected = self._cluster.leaders.get(term)
             other = None if elected is None or elected.node == self._node else elected.node
+            but = f"{other} had been elected" if other else "it did not lead that term"
             self._report(
                 Invariant.COMMIT_RULE,
                 f"{self._node} committed entry {prefix.index} of term {prefix.term} as leader of"
-                f" term {term}, {f'but {other} had been elected' if other else 'which it was not'}",
+                f" term {term}, but {but}",
                 elected,
                 here,
             )

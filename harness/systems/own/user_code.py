@@ -58,7 +58,7 @@ class Raised(Exception):
 
     Attributes:
         said: The text without the line of code.
-        is_mistake: Whether the code is wrong, rather than the system that it asked.
+        is_mistake: Whether this is a bug in the user's code, not a failure of the system.
     """
 
     def __init__(self, error: BaseException, place: str | None) -> None:
