@@ -110,7 +110,7 @@ class FaultSeries:
         return f"every {self.period_ns / 1e9:g} s, {held}: {what}"
 
     def steps(self, at_ns: int, duration_ns: int) -> tuple[Timed, ...]:
-        """Return the steps of a schedule from ``at_ns`` on, for ``duration_ns`` or longer."""
+        """Return the steps that fill ``duration_ns`` from ``at_ns`` on, with every fault."""
         count = max(len(self.faults), duration_ns // self.period_ns)
         return tuple(
             Timed(

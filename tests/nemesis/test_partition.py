@@ -39,7 +39,7 @@ def test_ring_gives_each_node_its_own_majority(order: list[NodeId]) -> None:
 
 @pytest.mark.parametrize("count", [2, 3])
 def test_ring_of_two_or_three_is_refused(count: int) -> None:
-    with pytest.raises(ImpossibleShape, match=f"needs at least 4 nodes .*, not {count}"):
+    with pytest.raises(ImpossibleShape, match=f"needs at least 4 nodes, not {count}"):
         partition.majorities_ring(node_names(count))
 
 

@@ -78,10 +78,10 @@ def explain(
     """Return the anomaly of one key: its evidence, a sentence and details.
 
     Args:
-        key: Its name.
-        part: All of its ops.
+        key: The name of the key.
+        part: All operations on the key.
         stuck: Where its search got stuck, if it was searched.
-        model: Its sequential specification.
+        model: The sequential specification of the object.
         budget: Bounds each search that the explanation needs, not their sum.
         within: A subset of the ops that already proves the violation, if one is known.
         core: The few operations of ``within`` that contradict each other.
