@@ -209,7 +209,7 @@ class _Screen:
         if self._console.is_terminal or not isinstance(record, Ran):
             return
         if done % max(1, total // 10) == 0:
-            self._console.print(f"{done:,} of {total:,} runs: {said}", style="dim")
+            self._console.print(f"{done:,} of {counted(total, 'run')}: {said}", style="dim")
 
     def _say_failure(self, ran: Ran) -> None:
         failing = sum(count for verdict, count in self._counts.items() if verdict != "valid")
