@@ -59,7 +59,7 @@ from hearsay.harness.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.harness.driver.in_flight import Flight, Flights
+from hearsay.harness.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
     Completed,
@@ -190,7 +190,7 @@ class Driver:
         self._start = self._now = Nanos(0)
         self._op = 0
         self._free: deque[ProcessId] = deque()
-        self._flights = Flights()
+        self._in_flight = CallsInFlight()
         self._served = [0] * options.concurrency
         self._recent: deque[Call] = deque(maxlen=CALLS_REMEMBERED)
         self._all_busy = 0
@@ -228,8 +228,8 @@ class Driver:
         self._advance(now)
         if self._phase is Phase.FINISHED:
             return ()
-        for process, flight in self._flights.overdue(now):
-            self._end(process, flight, self._overdue())
+        for process, waiting in self._in_flight.overdue(now):
+            self._end(process, waiting, self._overdue())
         phase = None
         while phase is not self._phase:
             phase = self._phase
@@ -241,10 +241,10 @@ class Driver:
     def completed(self, process: ProcessId, outcome: Outcome, now: Nanos) -> tuple[Effect, ...]:
         """Take the outcome of a call.  It is ignored if it comes too late (law 4)."""
         self._advance(now)
-        flight = self._flights.get(process)
-        if flight is None:
+        waiting = self._in_flight.get(process)
+        if waiting is None:
             return ()
-        self._end(process, flight, outcome if now < flight.deadline else self._overdue())
+        self._end(process, waiting, outcome if now < waiting.deadline else self._overdue())
         return self._taken()
 
     def injected(
@@ -352,7 +352,7 @@ class Driver:
                 self._run_main(over)
             case Phase.DRAINING:
                 # After an interrupt faults are healed first, since calls may take a while.
-                if not self._flights or self._problem is not None:
+                if not self._in_flight or self._problem is not None:
                     self._enter(Phase.HEALING, Nanos(self._now + self._options.recovery_max))
                     self._effects.append(HealCluster())
             case Phase.HEALING:
@@ -362,7 +362,7 @@ class Driver:
                     self._enter(Phase.PROBING, self._phase_over)
                     self._ask_at = self._now
             case Phase.ENDING:
-                if not self._flights:
+                if not self._in_flight:
                     self._finish()
             case Phase.FINISHED:
                 pass
@@ -384,7 +384,7 @@ class Driver:
             case Phase.FINAL:
                 if not over:
                     self._invoke_what_is_due()
-                if (over or self._exhausted) and not self._flights:
+                if (over or self._exhausted) and not self._in_flight:
                     until = Nanos(self._now + self._options.settle_max)
                     self._enter(Phase.SETTLING, Nanos(until + ANSWER_MARGIN))
                     self._effects.append(AwaitSettled(until))
@@ -430,7 +430,7 @@ class Driver:
 
     def _next_time(self) -> Nanos:
         times = [self._phase_over, self._ask_at]
-        if (deadline := self._flights.next_deadline) is not None:
+        if (deadline := self._in_flight.next_deadline) is not None:
             times.append(deadline)
         if self._phase is Phase.MAIN:
             if self._undo_due:
@@ -531,7 +531,7 @@ class Driver:
         if not self._free:
             self._all_busy_since = self._now
         deadline = Nanos(self._now + self._options.operation_timeout)
-        self._flights.depart(invoke.process, Flight(self._op, invoke.call, deadline))
+        self._in_flight.add(invoke.process, CallInFlight(self._op, invoke.call, deadline))
         self._recent.append(invoke.call)
         self._journal(
             Invoked(time=self._now, op=self._op, process=invoke.process, call=invoke.call)
@@ -539,11 +539,11 @@ class Driver:
         self._effects.append(Dispatch(invoke.process, invoke.call))
         self._op += 1
 
-    def _end(self, process: ProcessId, flight: Flight, outcome: Outcome) -> None:
-        del self._flights[process]
+    def _end(self, process: ProcessId, waiting: CallInFlight, outcome: Outcome) -> None:
+        del self._in_flight[process]
         if not self._free:
             self._all_busy += self._now - self._all_busy_since
-        self._journal(Completed(time=self._now, op=flight.op, process=process, outcome=outcome))
+        self._journal(Completed(time=self._now, op=waiting.op, process=process, outcome=outcome))
         if isinstance(outcome, Indeterminate) or self._has_served(process):
             self._effects.append(CloseClient(process))
             self._open(ProcessId(process + self._options.concurrency))
@@ -551,7 +551,7 @@ class Driver:
             self._free.append(process)
         self._recovered |= self._phase is Phase.RECOVERING and isinstance(outcome, Ok)
         try:
-            completion = Completion(self._now, process, flight.call, outcome)
+            completion = Completion(self._now, process, waiting.call, outcome)
             self._generator = self._generator.update(completion)
         except Exception as error:  # noqa: BLE001  # As in _ask.
             self._abandon(f"the generator raised {error!r}")

@@ -11,7 +11,7 @@ from hearsay.histories.op import Nanos, ProcessId
 
 
 @dataclass(frozen=True, slots=True)
-class Flight:
+class CallInFlight:
     """A call that has not returned.  ``op`` is the number of its operation in the journal."""
 
     op: int
@@ -19,7 +19,7 @@ class Flight:
     deadline: Nanos
 
 
-class Flights(dict[ProcessId, Flight]):
+class CallsInFlight(dict[ProcessId, CallInFlight]):
     """The calls in flight by process, each of which has at most one.
 
     All calls have the same time-out, so they expire in the order in which they were made.
@@ -27,24 +27,24 @@ class Flights(dict[ProcessId, Flight]):
 
     def __init__(self) -> None:
         super().__init__()
-        self._deadlines: deque[tuple[ProcessId, Flight]] = deque()
+        self._deadlines: deque[tuple[ProcessId, CallInFlight]] = deque()
 
-    def depart(self, process: ProcessId, flight: Flight) -> None:
-        self[process] = flight
-        self._deadlines.append((process, flight))
+    def add(self, process: ProcessId, waiting: CallInFlight) -> None:
+        self[process] = waiting
+        self._deadlines.append((process, waiting))
 
     @property
     def next_deadline(self) -> Nanos | None:
         """Return the earliest deadline, perhaps that of a call that has returned meanwhile."""
         return self._deadlines[0][1].deadline if self._deadlines else None
 
-    def overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, Flight]]:
+    def overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
         """Yield the calls whose deadline has passed; forget the deadlines of returned calls."""
         while self._deadlines:
-            process, flight = self._deadlines[0]
-            is_open = self.get(process) is flight
-            if is_open and now < flight.deadline:
+            process, waiting = self._deadlines[0]
+            is_open = self.get(process) is waiting
+            if is_open and now < waiting.deadline:
                 return
             self._deadlines.popleft()
             if is_open:
-                yield process, flight
+                yield process, waiting
