@@ -16,7 +16,6 @@ class LocalWorkers:
 
     A worker that dies or takes too long is replaced, and its item fails.
 
-
     Leaving the context ends the workers and whatever they started.
     """
 

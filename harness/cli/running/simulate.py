@@ -298,5 +298,4 @@ def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
         console.print(
             f"{len(tally.first):,} abstract states of the cluster visited; the last"
             f" {counted(last, 'seed')} found {new:,} of them"
-            f" ({new * 1000 / last:,.0f} new per 1,000 runs)"
         )

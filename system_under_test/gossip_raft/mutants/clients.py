@@ -28,7 +28,6 @@ class ServesStaleReads(Rules):
     """Every node answers linearizable reads from what it happens to have applied.
 
     Mechanism: a local read is labeled as a linearizable one.
-    Seen: R24.
     Needs: nothing; a partition or a lagging follower makes it frequent.
     Revealed by: stale reads.
     """
@@ -42,7 +41,7 @@ class ReadsUnconfirmed(Rules):
     """The leader answers reads without asking whether it still leads.
 
     Mechanism: the heartbeat round of ReadIndex is missing.
-    Seen: M18 (etcd and Consul: Jepsen 2014).
+    Seen: etcd and Consul: Jepsen 2014.
     Needs: a leader that is cut off while another is elected, and a client that still reaches it;
         check quorum limits the time.
     Revealed by: stale reads.
@@ -57,7 +56,7 @@ class LeaseIgnoresDrift(Rules):
     """The leader relies on its lease as if all clocks ran equally fast.
 
     Mechanism: the lease is as long as the promise it rests on, with no margin for clock drift.
-    Seen: M20 (TiKV issue 964).
+    Seen: TiKV issue 964.
     Needs: reads by lease, and a leader with a slow clock (within the stated drift) that is cut off
         just before another is elected.
     Revealed by: stale reads.
@@ -72,7 +71,6 @@ class ForgetsSessions(Rules):
     """The node treats every request as a new one.
 
     Mechanism: requests have no identity, so each retry is appended and applied again.
-    Seen: S20.
     Needs: a lost or late reply, so that the client tries again.
     Revealed by: elements appended twice; writes that come back after they were overwritten.
     """
@@ -86,7 +84,6 @@ class TakesEverything(Rules):
     """The leader queues every request, however many are waiting already.
 
     Mechanism: the queue has no limit, neither in number nor in bytes.
-    Seen: R33.
     Needs: writes that come faster than they are committed; a leader cut off from its followers is
         enough.
     Revealed by: memory that grows with the load; answers that come too late.
@@ -105,7 +102,7 @@ class SaysNotExecuted(Rules):
     """A deposed leader tells clients that their requests were not executed.
 
     Mechanism: an outcome that nobody knows is reported as a definite failure.
-    Seen: S21 (the original implementation), and NebulaGraph pull request 3880.
+    Seen: the original implementation, and NebulaGraph pull request 3880.
     Needs: a leader that is deposed with requests under way that are committed after all.
     Revealed by: writes that were refused and can be read.
     """
@@ -119,7 +116,6 @@ class SaysExecuted(Rules):
     """A deposed leader tells clients that their requests were executed.
 
     Mechanism: when leadership ends, every client that waits is told of success.
-    Seen: R21.
     Needs: a leader that is cut off with requests under way.
     Revealed by: lost writes; acknowledged entries that nobody committed.
     """
@@ -133,7 +129,6 @@ class AnswersByIndex(Rules):
 
     Mechanism: requests under way are remembered by index, and kept when leadership ends. (Raft's
         student guide warns of it: an index is not an identity.)
-    Seen: R22.
     Needs: a leader that is cut off with a request under way, and another entry at its index.
     Revealed by: answers by nodes that no longer lead; lost writes.
     """
@@ -151,7 +146,7 @@ class ReadsBeforeOwnCommit(Rules):
 
     Mechanism: its commit index may be older than what the previous leader acknowledged
         (Ongaro 2014, 6.4).
-    Seen: M19 (etcd issue 7331; TiKV pull request 9239).
+    Seen: etcd issue 7331; TiKV pull request 9239.
     Needs: an election, and a read right after it.
     Revealed by: stale reads.
     """
@@ -167,7 +162,7 @@ class ReadsWhatIsApplied(Rules):
     Mechanism: it waits until an entry of its term is committed, as it must, but then reads at the
         applied index instead of the commit index. For a moment that is below what the previous
         leader acknowledged.
-    Seen: N18 (TiKV pull request 9240; Redpanda pull request 10921).
+    Seen: TiKV pull request 9240; Redpanda pull request 10921.
     Needs: an election, and a read that arrives right after it.
     Revealed by: stale reads.
     """
@@ -182,7 +177,7 @@ class ReadsOutliveLeadership(Rules):
 
     Mechanism: the read noted the commit index when another leader was already active. That index is
         used although the leader has changed twice since.
-    Seen: N12 (etcd issue 20418).
+    Seen: etcd issue 20418.
     Needs: a leader that is paused or cut off while another is elected, and is elected again soon.
     Revealed by: stale reads.
     """
@@ -196,7 +191,6 @@ class ForwardsAsNew(Rules):
 
     Mechanism: the forwarded request has a session of its own, so the client's next try is not
         recognized.
-    Seen: R26.
     Needs: a request that a follower forwards, a lost answer and a retry.
     Revealed by: elements appended twice.
     """
@@ -211,7 +205,6 @@ class LeaseAfterSleep(Rules):
 
     Mechanism: a process that was paused answers a read before it looks at the clock. (Kleppmann
         2016 describes the same for locks.)
-    Seen: R35.
     Needs: reads by lease, a leader that is paused for longer than the lease, and a read that waits
         for it.
     Revealed by: stale reads.

@@ -20,7 +20,7 @@ class CommitsAlone(Rules):
 
     Mechanism: the quorum is computed from the positions that were counted, not from the members,
         which is the extreme form of an off-by-one quorum.
-    Seen: S03 (the original implementation), M10.
+    Seen: the original implementation.
     Needs: a leader that is killed or cut off after an acknowledgement, and comes back.
     Revealed by: lost writes; a committed entry truncated; two entries committed at one index.
     """
@@ -38,7 +38,7 @@ class CountsAnyTerm(Rules):
     Mechanism: position reports carry no term, so a deposed leader neither steps down nor ignores
         them. It commits entries by counting a node that pulled them after voting in a newer term.
         (Merging a gossip record before adopting its term briefly has the same effect.)
-    Seen: M01 (SERVER-22136), S06 (the original implementation), M23.
+    Seen: MongoDB SERVER-22136, the original implementation.
     Needs: a new leader cut off from a voter that still reaches the old leader.
     Revealed by: leader completeness; a committed entry truncated; lost writes.
     """
@@ -57,7 +57,7 @@ class GuardsSourceInstead(CountsAnyTerm):
 
     Mechanism: the check sees only the last hop. A node in between that knows the new term passes
         the old entries on.
-    Seen: M02 (model checking): safe with three nodes.
+    Seen: model checking: safe with three nodes.
     Needs: five nodes, chaining and a partition.
     Revealed by: the same as CountsAnyTerm.
     """
@@ -72,7 +72,6 @@ class CommitsOldTerms(Rules):
     """The leader commits entries of earlier terms by counting replicas.
 
     Mechanism: this is Figure 8 of the Raft paper.
-    Seen: S05.
     Needs: leaders that come and go, and batches small enough to stop before the new leader's no-op.
     Revealed by: leader completeness; a committed entry truncated.
     """
@@ -89,7 +88,7 @@ class BelievesAnyCommitPoint(Rules):
     """The node believes a commit point from gossip, even if its own log is on another branch.
 
     Mechanism: only the index is compared, so a divergent tail counts as committed.
-    Seen: M03 (SERVER-27123).
+    Seen: MongoDB SERVER-27123.
     Needs: a deposed leader with a tail of its own that hears gossip before it has rolled back.
     Revealed by: state-machine safety; the node stops, since it would have to truncate below its
         commit index.
@@ -106,7 +105,7 @@ class CommitsUncompared(Rules):
     Mechanism: a former leader has a tail of its own. The commit point of its successor arrives
         before the two logs were compared, and lies within that tail, which therefore counts as
         committed.
-    Seen: N11 (rabbitmq/ra pull request 508).
+    Seen: rabbitmq/ra pull request 508.
     Needs: a deposed leader with a tail of its own that hears gossip before it has rolled back.
     Revealed by: state-machine safety; the node stops, since it would have to truncate below its
         commit index.
@@ -120,7 +119,7 @@ class CommitsWholeBatches(Rules):
     """The leader counts a follower that holds part of a batch as if it held the whole batch.
 
     Mechanism: a batch has one identity, and the count cannot see that a part of it is missing.
-    Seen: S18 (the original implementation).
+    Seen: the original implementation.
     Needs: batches that arrive in parts.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -138,7 +137,7 @@ class CountsByIndex(Rules):
     """The leader counts positions by their index alone.
 
     Mechanism: a tail of another term counts as much as the leader's own entries.
-    Seen: M09 (model checking, and walks over a gossip model).
+    Seen: model checking, and walks over a gossip model.
     Needs: a node with a long tail that was never committed, and a change of leaders.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -159,7 +158,6 @@ class CommitsBeyondLog(Rules):
     """The follower adopts its source's commit index even beyond its own last entry.
 
     Mechanism: the minimum of Raft's Figure 2 (AppendEntries, rule 5) is missing.
-    Seen: M04.
     Needs: a follower that gets its entries in small batches.
     Revealed by: the node stops, because its commit index is not in its log.
     """
@@ -173,7 +171,7 @@ class AppliesUncommitted(Rules):
     """The follower applies entries as they come, committed or not.
 
     Mechanism: whatever was pulled counts as committed, and no commit index is kept.
-    Seen: S04 (the original implementation), R23.
+    Seen: the original implementation.
     Needs: a leader cut off with entries that only one follower has.
     Revealed by: the commit rule; state-machine safety; the node stops when it would have to
         truncate applied entries.

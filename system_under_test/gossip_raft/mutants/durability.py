@@ -60,7 +60,7 @@ class ForgetsVote(_Around):
     """The node loses its term and vote at every start; the log survives.
 
     Mechanism: term and vote are kept in memory only.
-    Seen: M11 (model checking; PySyncObj pull request 202).
+    Seen: model checking; PySyncObj pull request 202.
     Needs: a node that is killed and restarted around an election.
     Revealed by: a term that goes back; two votes in a term, and so two leaders in a term.
     """
@@ -74,7 +74,7 @@ class NothingOnDisk(_Around):
     """The node keeps term, vote and log in memory only.
 
     Mechanism: nothing is ever written.
-    Seen: S02 (the original implementation).
+    Seen: the original implementation.
     Needs: a node that is killed and restarted.
     Revealed by: a log shorter than was durable; lost writes.
     """
@@ -91,7 +91,6 @@ class ReportsBeforeSync(_InOrder):
     """The node reports entries that are not yet on disk.
 
     Mechanism: it starts the write and does not wait for the end.
-    Seen: M12.
     Needs: a crash during a sync.
     Revealed by: a log shorter than was durable; leader completeness.
     """
@@ -108,7 +107,6 @@ class VotesBeforeSync(_InOrder):
     """The node announces its vote before the vote is on disk.
 
     Mechanism: it does not wait for writes that hold no entries.
-    Seen: M13.
     Needs: a crash during a sync, and another candidate in the same term.
     Revealed by: terms that go back; two votes in a term.
     """
@@ -126,7 +124,7 @@ class SkipsSync(_Around):
 
     Mechanism: the operating system usually flushes such writes later, so only a power loss shows
         the bug. This mutant buffers them itself and flushes at every eighth, so a crash is enough.
-    Seen: R01 (RobustMQ pull request 2039).
+    Seen: RobustMQ pull request 2039.
     Needs: a crash.
     Revealed by: a log shorter than was durable; lost writes.
     """
@@ -156,7 +154,6 @@ class BelievesFailedSync(_Around):
 
     Mechanism: the sync is repeated and succeeds, because the kernel has forgotten the pages that it
         could not write (PostgreSQL, 2018; Rebello et al., ATC 2020).
-    Seen: R02.
     Needs: a disk error, then a crash.
     Revealed by: a log shorter than was durable; lost writes.
     """
@@ -172,7 +169,6 @@ class TruncationNotSynced(_Around):
     """The node truncates its log on disk only together with the next entries that it writes.
 
     Mechanism: the truncation is noted in memory, while the old tail is still on disk.
-    Seen: M14.
     Needs: a crash between a rollback and the next entry.
     Revealed by: a tail that comes back after it was given up.
     """
@@ -197,7 +193,6 @@ class TornTailAccepted(_Around):
 
     Mechanism: a write is not atomic, and no checksum reveals that (Pillai et al., OSDI 2014). Here
         the last entry is at first on disk without its commands.
-    Seen: R03.
     Needs: a crash in the middle of a write.
     Revealed by: a log that the node never had; log matching.
     """
@@ -219,7 +214,6 @@ class SnapshotInPlace(_Around):
 
     Mechanism: there is no second file and no rename, so for a while the disk has half of the new
         snapshot and nothing of the old one (Pillai et al., OSDI 2014).
-    Seen: R08.
     Needs: a crash in the middle of a snapshot.
     Revealed by: a node that cannot start.
     """
@@ -241,7 +235,7 @@ class ForgetsTheWipe(_Around):
 
     Mechanism: nothing distinguishes a wiped node from one that never held anything, so it votes
         again in terms in which it had voted, and counts towards quorums.
-    Seen: S32 (the original implementation).
+    Seen: the original implementation.
     Needs: a wiped disk.
     Revealed by: leader completeness; lost writes.
     """
@@ -258,7 +252,7 @@ class VotesInTwoSteps(_Around):
         candidate asks again, the node mistakes it for a repetition of a vote that it has given, and
         grants it without a look at the log. Granting a repetition unchecked and writing in two
         steps are each harmless: the bug is their combination.
-    Seen: N01 (hashicorp/raft issue 661).
+    Seen: hashicorp/raft issue 661.
     Needs: a crash between two writes, and a candidate that campaigns twice.
     Revealed by: leader completeness; lost writes.
     """
@@ -304,7 +298,7 @@ class DeletesTheUnnamed(ForgetsTheWipe):
     Mechanism: damaged metadata is taken for empty metadata, which refers to no data, so all data
         looks orphaned. The node continues with an empty log, and takes part in decisions as before;
         so damage to a minority of the disks loses what all have acknowledged.
-    Seen: N15 (NATS issues 7556, found by Jepsen, and 4410).
+    Seen: NATS issues 7556, found by Jepsen, and 4410.
     Needs: a damaged record and a restart.
     Revealed by: a log shorter than was durable; leader completeness; lost writes.
     """
@@ -322,7 +316,7 @@ class CutsAtDamage(ForgetsTheWipe):
     Mechanism: everything from the first bad checksum on is cut off, acknowledged or not
         (Alagappan et al., FAST 2018). If the wrapped storage discards the whole damaged log
         instead, the node does not notice the loss.
-    Seen: R04 (Camunda issue 6098).
+    Seen: Camunda issue 6098.
     Needs: a damaged record and a restart.
     Revealed by: a log shorter than was durable; leader completeness.
     """

@@ -28,7 +28,7 @@ class VotesForAnyLog(Rules):
 
     Mechanism: the log comparison of Raft 5.4.1 is missing, so a node that lags, or came back with
         an empty disk, is elected, and the others roll back to its log.
-    Seen: S01 (the original implementation).
+    Seen: the original implementation.
     Needs: a follower that lags, and an election.
     Revealed by: leader completeness; lost writes.
     """
@@ -43,7 +43,7 @@ class ComparesLogsByIndex(Rules):
 
     Mechanism: only the last indexes are compared, not the last terms, so a long tail that was never
         committed beats a short committed log.
-    Seen: M08 (model checking).
+    Seen: model checking.
     Needs: a deposed leader with a longer tail, and an election.
     Revealed by: leader completeness.
     """
@@ -56,7 +56,7 @@ class ObeysLowerTerms(Rules):
     """The node follows anyone who claims to lead, even in a term that is over.
 
     Mechanism: the term of every claim is adopted, even if it is lower than the node's own.
-    Seen: S07 (the original implementation).
+    Seen: the original implementation.
     Needs: a leader that was cut off when the next one was elected.
     Revealed by: terms that go back; two leaders.
     """
@@ -80,7 +80,7 @@ class VotesTwice(Rules):
     """The node votes for every candidate of its term.
 
     Mechanism: it ignores that it has already voted, even for itself.
-    Seen: S08 (the original implementation: a candidate did not record its own).
+    Seen: the original implementation: a candidate did not record its own.
     Needs: two candidates in one term.
     Revealed by: two votes, and two leaders, in one term.
     """
@@ -102,8 +102,7 @@ class CountsStaleVotes(Rules):
 
     Mechanism: neither the term of an answer nor the request it belongs to is compared with the
         election under way.
-    Seen: S09 (the original implementation, where a candidate's term changed under a running
-        election), R14.
+    Seen: the original implementation, where a candidate's term changed under a running election.
     Needs: delayed answers, and two elections of the same candidate.
     Revealed by: a leader that no majority elected.
     """
@@ -122,7 +121,7 @@ class KeepsLeading(Rules):
 
     Mechanism: it adopts the new term and keeps its role, so it appends entries in a term in which
         another node was elected.
-    Seen: S10 (the original implementation).
+    Seen: the original implementation.
     Needs: a candidate that the leader hears.
     Revealed by: log matching; commits of a node that was not elected in the term.
     """
@@ -137,7 +136,7 @@ class HeartbeatSkipsRole(Rules):
     Mechanism: heartbeats are answered outside the main loop, so that a slow disk delays no answer.
         There the term changes under a request that the main loop is handling, and the entry is
         written with the term of another leader.
-    Seen: N03 (hashicorp/raft issue 695, found by Antithesis).
+    Seen: hashicorp/raft issue 695, found by Antithesis.
     Needs: a leader that was cut off, and a heartbeat of its successor before anything else.
     Revealed by: two entries with one term and one index; commits of a node that was not elected in
         the term.
@@ -152,7 +151,7 @@ class IgnoresTermsOfAnswers(Rules):
 
     Mechanism: a deposed leader mistakes the answers to its heartbeats for the agreement of its
         followers, although these are in a later term by now.
-    Seen: S11 (the original implementation).
+    Seen: the original implementation.
     Needs: a deposed leader whose requests are answered, while those of others do not reach it.
     Revealed by: stale reads.
     """
@@ -171,7 +170,7 @@ class NeverElectsAgain(Rules):
     """The nodes elect a leader once, at the beginning, and never again.
 
     Mechanism: nobody watches the leader after the first election.
-    Seen: S23 (the original implementation).
+    Seen: the original implementation.
     Needs: a leader that crashes or is cut off.
     Revealed by: no leader.
     """
@@ -184,7 +183,7 @@ class WaitsForAll(Rules):
     """The candidate wins only if every node votes for it.
 
     Mechanism: it waits for all votes where a majority would do.
-    Seen: S24 (the original implementation, also at its start).
+    Seen: the original implementation, also at its start.
     Needs: one node that is down.
     Revealed by: no leader.
     """
@@ -197,7 +196,7 @@ class CrashesWithoutLeader(Rules):
     """The node crashes on a client's request while it knows no leader.
 
     Mechanism: the code that names the leader to the client assumes that there is one.
-    Seen: S27 (the original implementation).
+    Seen: the original implementation.
     Needs: a request during an election.
     Revealed by: the node stops.
     """
@@ -213,7 +212,7 @@ class QuorumOffByOne(Rules):
 
     Mechanism: the quorum is rounded down, or the configuration names fewer nodes than there are, so
         two quorums need not share a node.
-    Seen: M10 (model checking), S33 (the original implementation's configuration).
+    Seen: model checking, the original implementation's configuration.
     Needs: a partition.
     Revealed by: two leaders in a term; commits without a majority.
     """
@@ -227,7 +226,6 @@ class BelievesOldNews(Rules):
 
     Mechanism: every mention of the leader postpones the election, not only a newer record, so nodes
         that gossip about a dead leader keep each other waiting.
-    Seen: M16.
     Needs: a leader that crashes.
     Revealed by: no leader.
     """
@@ -240,7 +238,7 @@ class WaitsForFormerLeader(Rules):
     """The node postpones an election when it hears of a leader of an earlier term.
 
     Mechanism: it checks that somebody leads, but not in which term.
-    Seen: M22 (butane oracles pull request 32).
+    Seen: butane oracles pull request 32.
     Needs: a leader that was deposed without learning of it and is still heard, while its successor
         is down.
     Revealed by: no leader for longer than timeouts allow.
@@ -254,7 +252,7 @@ class NoCheckQuorum(Rules):
     """The leader goes on leading without hearing from a majority.
 
     Mechanism: it steps down only for a higher term, which does not reach it.
-    Seen: R15 (Howard & Abraham 2020 describe the outages that follow).
+    Seen: Howard & Abraham 2020 describe the outages that follow.
     Needs: a leader that is cut off.
     Revealed by: a leader without followers that accepts requests and answers none.
     """
@@ -269,7 +267,7 @@ class NoPreVote(Rules):
 
     Mechanism: nothing asks first whether the election could be won, so a node that was cut off
         comes back with a higher term and deposes a healthy leader.
-    Seen: R16 (Ongaro 2014, 9.6; etcd issue 9333).
+    Seen: Ongaro 2014, 9.6; etcd issue 9333.
     Needs: a node that is cut off for a while.
     Revealed by: needless elections.
     """
@@ -283,7 +281,6 @@ class AnyRequestPostpones(Rules):
     """The node restarts its election timeout for every vote request, even if it refuses the vote.
 
     Mechanism: the request itself is taken for a sign that somebody will lead.
-    Seen: R17.
     Needs: a candidate that cannot win but asks again and again.
     Revealed by: no leader.
     """
@@ -298,7 +295,7 @@ class SameTimeout(Rules):
 
     Mechanism: the election timeout is not random, so nodes that start together split the votes
         again and again.
-    Seen: R18 (Raft 5.2 says why it must be random).
+    Seen: Raft 5.2 says why it must be random.
     Needs: nodes that start at the same time.
     Revealed by: no leader.
     """

@@ -14,7 +14,6 @@ class ChangesBeforeOwnCommit(Rules):
 
     Mechanism: this is Raft's membership change as first published. The majorities of two changes,
         begun by leaders of different terms, need not share a node (Ongaro 2015).
-    Seen: R12.
     Needs: a change appended by a leader that is cut off, another change by its successor, and the
         first leader elected again.
     Revealed by: leader completeness; a committed entry truncated; the one-change rule.
@@ -30,7 +29,6 @@ class ChangesTwiceAtOnce(Rules):
 
     Mechanism: together the two changes affect two servers, and the majorities before and after need
         not share a node (Ongaro 2014, 4.1).
-    Seen: R12.
     Needs: two changes in quick succession, and a partition.
     Revealed by: the one-change rule; leader completeness.
     """
@@ -44,7 +42,7 @@ class CountsTheRemoved(Rules):
     """The leader counts every node that answers, member or not.
 
     Mechanism: quorums are computed from the nodes heard, not from the membership in force.
-    Seen: R13 (hashicorp/raft pull request 476).
+    Seen: hashicorp/raft pull request 476.
     Needs: a removed node that still runs, and a partition.
     Revealed by: the commit rule; leader completeness; lost writes.
     """
@@ -60,7 +58,7 @@ class StartsWithOldMembership(Rules):
     Mechanism: a change of the membership takes effect when it is committed, but the commit point is
         written only along with other changes. A node that restarts two membership changes behind
         can be elected by an old majority that does not overlap the current one.
-    Seen: N07 (etcd/raft issue 558).
+    Seen: etcd/raft issue 558.
     Needs: five nodes, two changes in one batch, a crash right after it, and a partition.
     Revealed by: leader completeness; lost writes.
     """
@@ -75,7 +73,6 @@ class HandsOverTooEarly(Rules):
 
     Mechanism: the wait of Ongaro 2014, 3.10 is missing. The others refuse their votes to a log that
         is behind, so nobody leads.
-    Seen: R34.
     Needs: a transfer under load to a lagging node.
     Revealed by: unavailability; writes under way are lost.
     """

@@ -86,7 +86,7 @@ class Mutant:
     def told(self, part: str) -> str:
         """Return what the bug's class docstring says after ``part`` and a colon, or "".
 
-        The parts are ``Mechanism``, ``Seen``, ``Needs`` and ``Revealed by``.
+        The parts are ``Mechanism``, ``Seen`` (if a source is known), ``Needs`` and ``Revealed by``.
         """
         docs = (kind.__doc__ or "" for kind in (self.rules, self.storage))
         story = " ".join(next((doc for doc in docs if "Mechanism: " in doc), "").split())

@@ -28,7 +28,6 @@ class MergesByField(Rules):
 
     Mechanism: the result states a position that never existed: the term of the new record with the
         index of the old one.
-    Seen: M15.
     Needs: a node that rolls back a long tail and pulls little of the new one.
     Revealed by: leader completeness; a committed entry lost. Random walks over a model missed it, a
         directed schedule shows it.
@@ -47,7 +46,7 @@ class TruncatesOnMismatch(Rules):
 
     Mechanism: a mismatch is taken to mean that the node's own log diverged, although the source may
         only be behind.
-    Seen: M06 (model checking), R20.
+    Seen: model checking.
     Needs: a source that lags.
     Revealed by: positions that were reported and then lost; the node stops, because it would
         truncate below its commit index (R20).
@@ -62,7 +61,7 @@ class LeaderRollsBack(TruncatesOnMismatch):
     """The leader pulls entries and truncates its own log.
 
     Mechanism: it obeys an answer that it had asked for as a follower.
-    Seen: M07 (model checking; the published RaftMongo.tla has no guard against it).
+    Seen: model checking; the published RaftMongo.tla has no guard against it.
     Needs: a delayed answer of a source that is behind, and an election.
     Revealed by: the node stops, because a leader never truncates; leader append-only.
     """
@@ -77,7 +76,6 @@ class IgnoresIncarnation(Rules):
 
     Mechanism: a node that lost its disk counts from the beginning, so what it said in its former
         life stays in the map and counts.
-    Seen: M17.
     Needs: a wiped disk.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -90,7 +88,7 @@ class PullsUnchecked(Rules):
     """The source sends the entries after an index, whatever entry the puller has there.
 
     Mechanism: only the index is compared, so different histories are joined together.
-    Seen: S12 (the original implementation).
+    Seen: the original implementation.
     Needs: a node with a tail of its own, and a change of leaders.
     Revealed by: log matching; state-machine safety.
     """
@@ -104,7 +102,7 @@ class NeverRollsBack(Rules):
     """The node never gives up its own tail.
 
     Mechanism: there is no rollback, so a node that diverged once never takes part again.
-    Seen: S13 (the original implementation), R19.
+    Seen: the original implementation.
     Needs: a leader cut off with entries of its own.
     Revealed by: nodes that never converge.
     """
@@ -118,7 +116,7 @@ class TakesLastTwice(Rules):
     """The follower appends the last entry of every batch twice.
 
     Mechanism: the slice of entries that is pulled includes its end.
-    Seen: S14 (the original implementation).
+    Seen: the original implementation.
     Needs: nothing.
     Revealed by: log matching; a write executed twice.
     """
@@ -135,7 +133,7 @@ class FirstIndexIsNone(Rules):
 
     Mechanism: the first entry has the index 0 in a list, which Python takes for false, so the
         follower is refused.
-    Seen: S15 (the original implementation).
+    Seen: the original implementation.
     Needs: batches of one entry.
     Revealed by: nodes that never converge.
     """
@@ -149,7 +147,7 @@ class WrapsEmptyAnew(Rules):
     """The follower gives an empty entry a new identity when it pulls it.
 
     Mechanism: Python takes ``{}`` for false, so the entry is taken for one without an identity.
-    Seen: S16 (the original implementation).
+    Seen: the original implementation.
     Needs: a client that writes ``{}``.
     Revealed by: log matching.
     """
@@ -168,7 +166,7 @@ class UnlimitedBatches(Rules):
 
     Mechanism: batches have no limit, so a long backlog outgrows the largest message, again and
         again.
-    Seen: S26 (the original implementation; raft-grpc-transport pull request 9).
+    Seen: the original implementation; raft-grpc-transport pull request 9.
     Needs: a node that was away while much was written, and a transport that limits messages.
     Revealed by: a node that never converges.
     """
@@ -185,7 +183,7 @@ class TrustsOldMatch(Rules):
         entries. It does not compare the logs again, and sends the new leader's entries and commit
         point as if they continued what it gave out as a leader. (In Raft it sends them in its old
         term, so that the follower believes that it leads.)
-    Seen: N02 (hashicorp/raft).
+    Seen: hashicorp/raft.
     Needs: five nodes; a leader that is deposed and catches up with its successor, while a follower
         that knows nothing of that waits for it.
     Revealed by: log matching; state-machine safety.
@@ -206,7 +204,7 @@ class TakesNothingForMatch(Rules):
         beginning of the log, where there is nothing to compare. In openraft an error of the disk
         was the cause. Our nodes read their logs from memory, so here the cause is a puller whose
         log is longer than the source's: its tail counts as a part of the source's log.
-    Seen: N10 (openraft issue 1795).
+    Seen: openraft issue 1795.
     Needs: a deposed leader with a longer tail.
     Revealed by: the commit rule; state-machine safety.
     """
@@ -220,7 +218,7 @@ class WaitsForEver(Rules):
 
     Mechanism: the call has no deadline, and nothing else is begun before it ends. A peer that
         accepts it and stays silent, or a lost answer, stops the node for good.
-    Seen: N16 (openraft issue 1810: one call held up the main loop).
+    Seen: openraft issue 1810: one call held up the main loop.
     Needs: a lost message.
     Revealed by: nodes that never converge.
     """
@@ -238,7 +236,7 @@ class PullsInCircles(Rules):
     """The node pulls from nodes that are not ahead of it, even from those that pull from it.
 
     Mechanism: nodes that lost the leader choose each other, and see no reason to change.
-    Seen: M05 (Schultz, TLA+ conference 2019: MongoDB).
+    Seen: Schultz, TLA+ conference 2019: MongoDB.
     Needs: five nodes, of which two have no link to the leader.
     Revealed by: nodes that never converge.
     """

@@ -19,7 +19,6 @@ class LabelsOneAhead(Rules):
     """The node labels a snapshot with the index after the last entry in it.
 
     Mechanism: the last applied index is taken for the next one to apply.
-    Seen: R05.
     Needs: compaction while the next entry is in the log, then a restart or a follower far behind.
     Revealed by: a snapshot that is not the replayed log; an entry that one node never applied.
     """
@@ -32,7 +31,6 @@ class CompactsBeyondCommit(Rules):
     """The node compacts all of its log, committed or not.
 
     Mechanism: the length of the log decides, not the commit index.
-    Seen: R10.
     Needs: a leader in a minority, and a small snapshot threshold.
     Revealed by: a snapshot of uncommitted entries, which the node takes for committed after a
         restart.
@@ -47,7 +45,6 @@ class LeavesOutSessions(Rules):
     """The node takes snapshots without the table of sessions.
 
     Mechanism: only keys and values are treated as state.
-    Seen: R06, M21.
     Needs: compaction, a restart or a follower far behind, then a repeated request.
     Revealed by: a request that takes effect twice; states that differ between nodes.
     """
@@ -63,7 +60,7 @@ class InstallsOlder(Rules):
     """The node installs every snapshot that arrives, even one older than its own state.
 
     Mechanism: nothing compares the snapshot with the commit index.
-    Seen: R09 (openraft pull request 560; NuRaft pull request 407, found by Jepsen tests).
+    Seen: openraft pull request 560; NuRaft pull request 407, found by Jepsen tests.
     Needs: a repeated or delayed chunk.
     Revealed by: a commit index that goes back.
     """
@@ -78,7 +75,7 @@ class LeavesOutMembership(Rules):
 
     Mechanism: after a restart the members are those of the configuration file again, because the
         entries that changed them are compacted.
-    Seen: R07 (SwarmKit pull request 238).
+    Seen: SwarmKit pull request 238.
     Needs: a membership change, compaction and a restart.
     Revealed by: nodes that disagree on who is counted; two quorums without a common node.
     """
@@ -95,7 +92,7 @@ class LeavesOutLastChange(Rules):
 
     Mechanism: the snapshot is taken as soon as an entry is applied, and the membership that the
         entry names is noted only afterwards.
-    Seen: N17 (dragonboat; MatrixOne pull request 23279).
+    Seen: dragonboat; MatrixOne pull request 23279.
     Needs: a snapshot right after a membership change, and a restart.
     Revealed by: nodes that disagree on who is counted; two quorums without a common node.
     """
@@ -113,7 +110,7 @@ class KeepsConflictingLog(Rules):
     Mechanism: the log reaches as far as the snapshot, but has a different entry at that index. So
         the node refuses whatever follows the snapshot; hashicorp/raft then fetched the snapshot
         again, and again.
-    Seen: N05 (hashicorp/raft issue 697, found by Antithesis).
+    Seen: hashicorp/raft issue 697, found by Antithesis.
     Needs: a node with a long tail that was never committed, and compaction.
     Revealed by: a node that never converges; here it stops, since it would have to truncate below
         its commit index.
@@ -129,7 +126,7 @@ class KeepsUncommittedMembership(Rules):
 
     Mechanism: that entry has a higher index than the one that named the snapshot's membership, and
         so passes for newer, although the snapshot covers its place and the entry is gone.
-    Seen: N08 (openraft issue 1808).
+    Seen: openraft issue 1808.
     Needs: a leader that is cut off with a membership change of its own, and compaction.
     Revealed by: nodes that disagree on who is counted; two quorums without a common node.
     """
@@ -145,7 +142,7 @@ class AppliesTwice(Rules):
 
     Mechanism: the applied index is saved before the last entry is applied, so that entry is applied
         again after a restart.
-    Seen: R11 (etcd 3.5: issue 13766, its index was not saved together with the state).
+    Seen: etcd 3.5: issue 13766, its index was not saved together with the state.
     Needs: compaction and a restart.
     Revealed by: a snapshot that is not the replayed log.
     """

@@ -16,7 +16,6 @@ class AppliesByClock(Rules):
 
     Mechanism: something that is not in the log influences the state machine (Schneider 1990). The
         order of a hash table would do as well.
-    Seen: R28.
     Needs: requests of several commands, or transactions.
     Revealed by: the same entry with different results; states that differ.
     """
@@ -32,7 +31,6 @@ class LosesAppendsInBatch(Rules):
     """The node executes only the last of several appends to one list in one request.
 
     Mechanism: all of them read the list as it was before, and the last one to write wins.
-    Seen: R31.
     Needs: requests of several commands, or transactions.
     Revealed by: lost elements.
     """
@@ -65,7 +63,7 @@ class SkipsWhileStopping(Rules):
     Mechanism: entries wait in a queue for the state machine. When the node is asked to end, each is
         either handed over or dropped, by chance (here, those with an even index are dropped). The
         state has a gap, and whatever is saved of it keeps the gap.
-    Seen: N04 (hashicorp/raft).
+    Seen: hashicorp/raft.
     Needs: a node that is asked to end under load, and a snapshot that it takes last.
     Revealed by: a snapshot that is not the replayed log; results that differ between nodes.
     """
@@ -81,7 +79,7 @@ class ReadsSkewed(Rules):
     """The later reads of a transaction see an older state than the first.
 
     Mechanism: each read takes a snapshot of its own; here, the list without its newest element.
-    Seen: R29 (TiDB 2.1.7: Jepsen 2019).
+    Seen: TiDB 2.1.7: Jepsen 2019.
     Needs: transactions that read two lists which another one changes together.
     Revealed by: read skew (G-single).
     """
@@ -96,7 +94,7 @@ class ReadsBeforeConcurrent(Rules):
 
     Mechanism: this is a read-committed executor: nothing that a transaction read is locked, or
         validated when it writes.
-    Seen: R32 (TiDB 2.1.7: Jepsen 2019, lost updates).
+    Seen: TiDB 2.1.7: Jepsen 2019, lost updates.
     Needs: transactions that read and write one list.
     Revealed by: lost update; G2-item.
     """
@@ -110,7 +108,6 @@ class KeepsPartOfRefused(Rules):
     """The node keeps what a transaction wrote before it was refused.
 
     Mechanism: writes go to the state immediately, and nothing takes them back.
-    Seen: R30.
     Needs: a transaction of which one operation is refused.
     Revealed by: dirty updates, which are the writes of a transaction that claims to have done
         nothing.

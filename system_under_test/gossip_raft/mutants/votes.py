@@ -18,7 +18,7 @@ class AsksBeforeSync(Rules):
         candidate asks in the same term again, now without that entry, and counts a late vote that
         was given for the longer log: votes are told apart by their term alone, which is safe only
         while no term can come twice.
-    Seen: N06 (etcd/raft issue 551).
+    Seen: etcd/raft issue 551.
     Needs: a candidate that crashes after it has asked, and a late answer.
     Revealed by: a position that is reported before it is on disk; a leader that lacks what is
         committed.
@@ -39,7 +39,7 @@ class TakesAdoptionForVote(Rules):
         compares the logs. Its answer shows the candidate's own value, which passes for a vote. The
         pre-vote still compares the logs, so this matters only if the voter gets new entries between
         the pre-vote and the vote.
-    Seen: N09 (openraft pull request 1220, databend pull request 16175).
+    Seen: openraft pull request 1220, databend pull request 16175.
     Needs: a contested election, while the previous leader still commits.
     Revealed by: leader completeness; lost writes.
     """
@@ -61,7 +61,7 @@ class ForgetsVoteForLeader(Rules):
 
     Mechanism: the vote is taken for a part of the election, which is over when somebody leads. A
         request of the same term that comes late gets a second vote.
-    Seen: N14 (Camunda issue 5356).
+    Seen: Camunda issue 5356.
     Needs: two candidates in one term, and a request that arrives after the election.
     Revealed by: two votes in one term. Two leaders follow in Camunda, not here: the second vote
         brings along the news that somebody leads.
@@ -78,7 +78,7 @@ class RefusesFormerLeader(Rules):
     Mechanism: only another leader, or a new term, replaces the leader that a node knows. The others
         still hear the former leader, so they do not campaign. When it campaigns itself, they refuse
         because they believe that they have a leader.
-    Seen: N13 (hashicorp/raft pull request 605): two of three nodes ran, and nobody could lead.
+    Seen: hashicorp/raft pull request 605: two of three nodes ran, and nobody could lead.
     Needs: a leader that steps down, since it does not hear the others, while they hear it.
     Revealed by: no leader.
     """

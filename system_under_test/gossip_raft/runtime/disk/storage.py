@@ -96,7 +96,7 @@ class DataDirectory:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:
             os.close(self._lock)
-            raise DataDirectoryInUse(f"data directory {path} is in use by a process") from error
+            raise DataDirectoryInUse(f"another process uses the data directory {path}") from error
 
     def close(self) -> None:
         os.close(self._lock)

@@ -51,9 +51,8 @@ def test_every_bug_is_described(name: str) -> None:
     assert mutant.summary.endswith(".")
     assert mutant.breaks
     assert mutant.revealed_by
-    for part in ("Mechanism", "Seen", "Needs", "Revealed by"):
+    for part in ("Mechanism", "Needs", "Revealed by"):
         assert mutant.told(part), f"{name} does not say {part}"
-    assert all(number in mutant.told("Seen") for number in mutant.ids), mutant.told("Seen")
 
 
 @pytest.mark.parametrize("name", CATALOGUE)

@@ -138,7 +138,7 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     port = ReservedPort()
     first = lone(tmp_path / "first", port.address)
     await first.start()
-    with pytest.raises(ProcessFailed, match=r"exit code 4\n(.*\n)*.*first is in use"):
+    with pytest.raises(ProcessFailed, match=r"exit code 4\n(.*\n)*.*another process uses .*first"):
         await lone(tmp_path / "first", "127.0.0.1:0").start()
     with pytest.raises(ProcessFailed, match=rf"exit code 4\n(.*\n)*.*listen on {port.address}"):
         await lone(tmp_path / "second", port.address).start()

@@ -171,7 +171,7 @@ async def test_another_nodes_log_is_refused(tmp_path: Path) -> None:
 
 def test_two_holders_never_share_a_directory(tmp_path: Path) -> None:
     first = DataDirectory(tmp_path)
-    with pytest.raises(DataDirectoryInUse, match="is in use"):
+    with pytest.raises(DataDirectoryInUse, match="another process uses"):
         DataDirectory(tmp_path)
     first.close()
     DataDirectory(tmp_path).close()
