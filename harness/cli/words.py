@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, assert_never
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple, assert_never
 
 from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.faults import fates
@@ -19,7 +19,7 @@ from hearsay.checker.verdict import (
     by_time,
     combine,
 )
-from hearsay.harness.report.wording import shortened
+from hearsay.harness.report.wording import shortened, visible
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_op
@@ -37,10 +37,20 @@ _EVIDENCE_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
 
-_SCREEN_EVIDENCE_MAX: Final = 6
-_SCREEN_ROWS_MAX: Final = 17
-_SCREEN_WIDTH_MAX: Final = 120
-"""Limits for what must fit on one screen."""
+SCREEN_ROWS: Final = 25
+"""The end of a failing run's output takes at most this many rows of a terminal."""
+
+
+class _Room(NamedTuple):
+    """Limits of a screen: the rows of a sentence, the rows of a line of proof, and those lines."""
+
+    sentence: int
+    line: int
+    lines: int
+
+
+_ROOMS: Final = (_Room(4, 3, 6), _Room(3, 2, 6), _Room(3, 2, 4), _Room(2, 1, 4), _Room(1, 1, 3))
+"""``failure_lines`` takes the first of these with which its lines fit."""
 
 
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
@@ -61,42 +71,57 @@ def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterato
         yield f"  ... and {counted(len(vain) - shown_max, 'more fault')} took no effect"
 
 
-def failure_lines(verdicts: Mapping[str, Verdict], history: History, others: str) -> Iterator[str]:
-    """Yield which rule was broken, when and where, and what proves it, at most 17 lines.
+def rows_of(lines: Iterable[str], width: int) -> int:
+    """Return how many rows ``lines`` take in a terminal that is ``width`` columns wide."""
+    return sum(math.ceil(len(line) / width) for line in lines)
+
+
+def in_rows(text: str, rows_max: int, width: int) -> str:
+    """Cut the end off a text that would take more than ``rows_max`` rows of a terminal."""
+    text = visible(text)
+    return text if len(text) <= rows_max * width else f"{text[: rows_max * width - 1]}…"
+
+
+def failure_lines(
+    verdicts: Mapping[str, Verdict], history: History, others: str, *, width: int, rows_max: int
+) -> list[str]:
+    """Return which rule was broken, when and where, and what proves it, in ``rows_max`` rows.
 
     The lines describe the first violation; ``others`` is the command that shows the other ones.
-    Without a violation, yield why the verdict is inconclusive.
+    Without a violation, return why the verdict is inconclusive.
     """
     whole = combine(verdicts.values())
     if not isinstance(whole, Invalid):
-        yield from explanation_lines(verdicts, history)
-        return
-    first, *rest = whole.anomalies
-    above = [_in_lines(f"  {first.explanation}", 2)] if first.headline else []
-    if rule := rule_broken_by(first.kind):
-        when = "" if first.at is None else f" at {first.at / SECOND:.3f} s"
-        where = f" on {', '.join(first.nodes)}" if first.nodes else ""
-        above.append(f"  Rule broken{when}{where}: {rule}")
-    if first.evidence and not _names_operations(first.details):
-        above.append("  These operations alone prove it:")
-        proof = list(_evidence_lines(first.evidence, history, _SCREEN_EVIDENCE_MAX))
-        is_cut = False
+        return list(explanation_lines(verdicts, history))
+    known = len(whole.anomalies)
+    of_all = f"The first {known} of {known + whole.more:,}" if whole.more else f"All {known}"
+    for room in _ROOMS:
+        lines = _screen(whole.anomalies[0], history, room, width)
+        if known > 1:
+            lines.append(f"{of_all} violations: {others}")
+        elif lines != _screen(whole.anomalies[0], history, _Room(99, 99, _EVIDENCE_MAX), width):
+            lines.append(f"The whole proof: {others}")
+        if rows_of(lines, width) <= rows_max:
+            break
+    return lines
+
+
+def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list[str]:
+    lines = [in_rows(f"  {anomaly.explanation}", room.sentence, width)] if anomaly.headline else []
+    if rule := rule_broken_by(anomaly.kind):
+        when = "" if anomaly.at is None else f" at {anomaly.at / SECOND:.3f} s"
+        where = f" on {', '.join(anomaly.nodes)}" if anomaly.nodes else ""
+        lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
+    if anomaly.evidence and not _names_operations(anomaly.details):
+        lines.append("  These operations alone prove it:")
+        proof = list(_evidence_lines(anomaly.evidence, history, room.lines))
     else:
-        above += ["  This proves it:"] if first.details else []
-        proof = [f"    {line}" for line in _both_ends(first.details)]
-        is_cut = len(proof) < len(first.details)
-    below = [_in_lines(f"  Diagnosis: {first.diagnosis}.", 3)] if first.diagnosis else []
-    # A line of the proof may wrap onto a second row, unless the output would overflow the screen.
-    lines = [*above, *map(_shortened, proof), *below]
-    if sum(math.ceil(len(line) / _SCREEN_WIDTH_MAX) for line in lines) >= _SCREEN_ROWS_MAX:
-        lines = [*above, *(_shortened(line, _SCREEN_WIDTH_MAX) for line in proof), *below]
-    yield from lines
-    if rest:
-        known = 1 + len(rest)
-        of_all = f"The first {known} of {known + whole.more:,}" if whole.more else f"All {known}"
-        yield f"{of_all} violations: {others}"
-    elif is_cut:
-        yield f"The whole proof: {others}"
+        lines += ["  This proves it:"] if anomaly.details else []
+        proof = [f"    {line}" for line in _both_ends(anomaly.details, room.lines)]
+    lines += [_shortened(visible(line), room.line * width) for line in proof]
+    if anomaly.diagnosis:
+        lines.append(in_rows(f"  Diagnosis: {anomaly.diagnosis}.", room.sentence + 1, width))
+    return lines
 
 
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
@@ -162,12 +187,12 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield f"    ... and {counted(len(anomaly.details) - details_max, 'more line')}"
 
 
-def _both_ends(details: Sequence[str]) -> Sequence[str]:
+def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
     """Leave out the middle of long details: proofs and tracebacks end with their conclusion."""
-    left_out = len(details) - _SCREEN_EVIDENCE_MAX
+    half = shown_max // 2
+    left_out = len(details) - 2 * half
     if left_out <= 1:
         return details
-    half = _SCREEN_EVIDENCE_MAX // 2
     return (*details[:half], f"... {left_out} more lines, then", *details[-half:])
 
 
@@ -191,13 +216,9 @@ def _evidence_lines(
         yield f"    op {index}: {describe_op(history.op(index), clock)}"
 
 
-def _in_lines(text: str, lines_max: int) -> str:
-    """Cut the end off a text that would take more than ``lines_max`` lines on a screen."""
-    return shortened(text, lines_max * _SCREEN_WIDTH_MAX - len("… (99,999 characters)"))
-
-
 def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
     """Cut the middle out of a long line: its end is kept, because it holds the times."""
     if len(line) <= width_max:
         return line
-    return f"{line[: width_max - 60]} ... {line[-55:]}"
+    end = min(55, width_max // 2)
+    return f"{line[: width_max - end - len(' ... ')]} ... {line[-end:]}"

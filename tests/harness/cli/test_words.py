@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
-from hearsay.checker.verdict import Anomaly, Invalid
+import pytest
+
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.harness.cli.words import explanation_lines, failure_lines, fault_lines
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.notation import parse_history
@@ -19,11 +22,15 @@ def anomaly(kind: str, *evidence: int, details: tuple[str, ...] = ()) -> Anomaly
     )
 
 
+def screen(verdicts: Mapping[str, Verdict], width: int = 120, rows_max: int = 17) -> list[str]:
+    return failure_lines(verdicts, HISTORY, "hearsay explain it", width=width, rows_max=rows_max)
+
+
 def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> None:
     late = replace(anomaly("lost", 1), at=9)
     early = replace(anomaly("found", 3), at=2, headline="3 was found", diagnosis="n0 had it")
     verdicts = {"a": Invalid((late, late)), "b": Invalid((early, replace(early, at=3)))}
-    assert list(failure_lines(verdicts, HISTORY, "hearsay explain it")) == [
+    assert screen(verdicts) == [
         "  why",
         "  These operations alone prove it:",
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
@@ -31,17 +38,18 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
         "All 4 violations: hearsay explain it",
     ]
     verdicts["a"] = Invalid((late, late), more=1_996)
-    *_, others = failure_lines(verdicts, HISTORY, "hearsay explain it")
+    *_, others = screen(verdicts)
     assert others == "The first 4 of 2,000 violations: hearsay explain it"
 
 
 def test_a_screen_says_which_rule_was_broken_when_and_where() -> None:
     found = replace(anomaly("commit rule"), at=1_348_023_000, nodes=("n0", "n3"))
-    line = next(failure_lines({"raft": Invalid((found,))}, HISTORY, "hearsay explain it"))
+    (line,) = screen({"raft": Invalid((found,))})
     assert line.startswith("  Rule broken at 1.348 s on n0, n3: a leader commits an entry once")
 
 
-def test_the_largest_violation_fits_on_a_screen() -> None:
+@pytest.mark.parametrize(("width", "rows_max"), [(120, 17), (80, 17), (80, 10)])
+def test_the_largest_violation_fits_on_a_screen(width: int, rows_max: int) -> None:
     large = replace(
         anomaly("nonlinearizable", *range(40), details=("d" * 999,) * 99),
         explanation="e" * 9_999,
@@ -51,14 +59,14 @@ def test_the_largest_violation_fits_on_a_screen() -> None:
     )
     few = replace(large, evidence=(), details=("d" * 999,) * 3)
     for each in (large, replace(large, evidence=()), few):
-        lines = list(failure_lines({"b": Invalid((each, each))}, HISTORY, "hearsay explain it"))
-        assert sum(-(-len(line) // 120) for line in lines) <= 17
+        lines = screen({"b": Invalid((each, each))}, width, rows_max)
+        assert sum(-(-len(line) // width) for line in lines) <= rows_max
 
 
 def test_a_screen_keeps_the_end_of_a_traceback() -> None:
     logged = ("Traceback (most recent call last):", *["  File ..."] * 8, "KeyError: 'k3'")
     verdicts = {"liveness": Invalid((anomaly("unexpected death", details=logged),))}
-    lines = list(failure_lines(verdicts, HISTORY, "hearsay explain it"))
+    lines = screen(verdicts)
     assert "    ... 4 more lines, then" in lines
     assert lines[-2:] == ["    KeyError: 'k3'", "The whole proof: hearsay explain it"]
 
