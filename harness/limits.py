@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import Final
@@ -20,6 +20,7 @@ OPERATIONS_MAX: Final = 100_000_000
 
 NODES_MAX: Final = 9
 
+_NAMES_MAX: Final = 20
 _DAY_S: Final = 24 * 3600
 _INTEGER_MAX: Final = 2**63 - 1
 _SEEDS: Final = re.compile(r"(\d{1,100})(?:\.\.(\d{1,100}))?")
@@ -100,6 +101,19 @@ def not_a_bug(name: str, known: Iterable[str]) -> str:
     """Return the error message for an unknown bug, without listing the many known ones."""
     there = "the bugs that 'hearsay run --bug list' names"
     return f"{name!r} is not one of {there}{_perhaps(name, known)}"
+
+
+def require_known(option: str, wanted: Sequence[object], known: Iterable[object]) -> None:
+    """Raise ``BadInput`` unless all values of a filter are among the ``known`` ones."""
+    if not wanted:
+        return
+    # Shorter names come first, so that k2 stands before k10.
+    names = sorted(set(map(str, known)), key=lambda name: (len(name), name))
+    for name in map(str, wanted):
+        if name not in names:
+            more = f" and {len(names) - _NAMES_MAX:,} more" if len(names) > _NAMES_MAX else ""
+            there = f", only {', '.join(names[:_NAMES_MAX])}{more}" if names else ""
+            raise BadInput(f"{option}: there is no {name!r}{there}{_perhaps(name, names)}")
 
 
 def _perhaps(name: str, known: Iterable[str]) -> str:

@@ -9,7 +9,12 @@ from typing import Annotated
 
 import typer
 
-from hearsay.harness.cli.completion import complete_faults, complete_system, complete_workload
+from hearsay.harness.cli.completion import (
+    complete_bug,
+    complete_faults,
+    complete_system,
+    complete_workload,
+)
 from hearsay.harness.cli.options import (
     EPILOG,
     STORE,
@@ -295,13 +300,23 @@ def runs(
             "unreadable."
         ),
     ] = None,
-    workload: Annotated[str | None, typer.Option(help="List only runs of this workload.")] = None,
+    workload: Annotated[
+        str | None,
+        typer.Option(help="List only runs of this workload.", autocompletion=complete_workload),
+    ] = None,
     fault: Annotated[
-        str | None, typer.Option(help="List only runs with this kind of fault, or 'none'.")
+        str | None,
+        typer.Option(
+            help="List only runs with this kind of fault, or 'none'.",
+            autocompletion=complete_faults,
+        ),
     ] = None,
     bug: Annotated[
         str | None,
-        typer.Option(help="List only runs with this deliberate bug, or 'none', or 'any'."),
+        typer.Option(
+            help="List only runs with this deliberate bug, or 'none', or 'any'.",
+            autocompletion=complete_bug,
+        ),
     ] = None,
     since: Annotated[
         str | None,

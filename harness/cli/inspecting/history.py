@@ -12,12 +12,12 @@ from msgspec import to_builtins
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.harness.cli.inspecting.around import AROUND_FAILURE, part_around
+from hearsay.harness.cli.inspecting.around import AROUND_FAILURE, part_around, require_interval
 from hearsay.harness.cli.inspecting.source import read_source
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.limits import not_one_of
+from hearsay.harness.limits import not_one_of, require_known
 from hearsay.harness.report.wording import visible
 from hearsay.histories.call import Failed, Indeterminate, Ok, Txn
 from hearsay.histories.notation import (
@@ -32,10 +32,6 @@ from hearsay.histories.quantities import counted
 OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
 _JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
 COLOURS: Final = {Ok: "", Failed: "dim", Indeterminate: "yellow"}
-
-
-_KEYS_MAX: Final = 20
-"""A message names at most this many keys."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,8 +57,9 @@ class HistoryOptions:
         """Return a function that tells whether the options select an operation.
 
         Raises:
-            BadInput: An outcome is not one of ``OUTCOMES``.
+            BadInput: An outcome is not one of ``OUTCOMES``, or the interval is empty.
         """
+        require_interval(self.begin_s, self.end_s)
         outcomes = [_JEPSENS_OUTCOMES.get(outcome, outcome) for outcome in self.outcomes]
         for outcome in outcomes:
             if outcome not in OUTCOMES:
@@ -85,7 +82,11 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
     accepts = wanted.accepts()
     source = read_source(target, store)
     history = source.history
-    _require_known(wanted.keys, history.ops)
+    require_known("--key", wanted.keys, (key for op in history.ops for key in _keys(op)))
+    require_known("--process", wanted.processes, (op.process for op in history.ops))
+    require_known(
+        "--f", wanted.functions, (str(op.call.__struct_config__.tag) for op in history.ops)
+    )
     part = None
     if wanted.around is not None or (wanted.is_everything and not as_json):
         part = part_around(wanted.around, wanted.within_ms, source.run, history)
@@ -104,18 +105,6 @@ def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: b
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")
     return ExitCode.VALID
-
-
-def _require_known(keys: Sequence[str], ops: Sequence[Op]) -> None:
-    """Raise ``BadInput`` if any of the ``keys`` occurs in no operation."""
-    if not keys:
-        return
-    known = frozenset[str]().union(*map(_keys, ops))
-    for key in keys:
-        if key not in known:
-            there = sorted(known)
-            more = f" and {len(there) - _KEYS_MAX:,} more" if len(there) > _KEYS_MAX else ""
-            raise BadInput(f"--key: no key {key!r}; there are {', '.join(there[:_KEYS_MAX])}{more}")
 
 
 def _keys(op: Op) -> frozenset[str]:

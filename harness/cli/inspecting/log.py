@@ -10,11 +10,16 @@ from typing import Final
 
 from rich.text import Text
 
-from hearsay.harness.cli.inspecting.around import AROUND_FAILURE, Part, part_around
+from hearsay.harness.cli.inspecting.around import (
+    AROUND_FAILURE,
+    Part,
+    part_around,
+    require_interval,
+)
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.limits import not_one_of
+from hearsay.harness.limits import not_one_of, require_known
 from hearsay.harness.run.log import SOURCES, LogLine, RunLog, read_run_log
 from hearsay.harness.run.store import RunStore
 from hearsay.histories.journal import read_journal
@@ -49,6 +54,7 @@ class LogSelection:
                 "--around: cannot be combined with --from and --to;"
                 " use --within to set how many milliseconds to show before and after"
             )
+        require_interval(self.begin_s, self.end_s)
         for source in self.sources:
             if source not in SOURCES:
                 raise BadInput(f"--only: {not_one_of(source, SOURCES)}")
@@ -59,11 +65,12 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
     wanted.check()
     run = RunStore(store).find(name)
     log = read_run_log(run)
+    require_known("--who", wanted.who, (line.who for line in log.lines if line.who))
     part = None
     if wanted.around is not None or (wanted.is_everything and not as_json):
         history = history_of(read_journal(run.journal))
         part = part_around(wanted.around, wanted.within_ms, run, history)
-    lines = _chosen(log, wanted, part)
+    lines = list(_chosen(log, wanted, part))
     if as_json:
         for line in lines:
             print(json.dumps(asdict(line)))
@@ -73,6 +80,8 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
         marked = part is not None and line.op in part.ops
         text = f"{line.at / 1e9:12.6f} s  {line.source:10}  {line.who:6}  {line.text}"
         console.print(Text(text, style="bold reverse" if marked else COLOURS[line.source]))
+    if not lines:
+        console.print("No line matches.")
     for path, count in log.untimed.items():
         console.print(
             f"(left out: {counted(count, 'line')} of {path} without a time)",

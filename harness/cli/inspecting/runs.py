@@ -19,11 +19,14 @@ from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.cli.words import COLOURS
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.limits import not_one_of
+from hearsay.harness.limits import not_a_bug, not_one_of, require_known
 from hearsay.harness.run.index import NOT_JUDGED, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.harness.run.pruning import GIB, LARGE, MIB, prune
 from hearsay.harness.wall_clock import utc_now
 from hearsay.histories.quantities import counted
+from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.workloads.catalogue import WORKLOADS
 
 _AGO: Final = re.compile(r"(\d{1,9})([mhd])")
 _UNITS: Final = {"m": "minutes", "h": "hours", "d": "days"}
@@ -121,15 +124,16 @@ def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     which = chosen.filter()
     if not store.is_dir():
         raise BadInput(f"there is no store in {store}; 'hearsay run' makes one")
-    if chosen.prune:
-        return _prune(chosen, which, store, as_json=as_json)
     with closing(RunIndex(store)) as index:
         if chosen.rebuild:
             index.rebuild()
         else:
             index.refresh()
+        _require_names(which, index)
         found = index.search(which, limit=chosen.limit or -1)[::-1]
         hint = _hint(store, index.size())
+    if chosen.prune:
+        return _prune(chosen, which, store, as_json=as_json)
     if as_json:
         print(json.dumps([_plain(store, run) for run in found], indent=2))
         return ExitCode.VALID
@@ -140,6 +144,19 @@ def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     if hint:
         Terminal().print(hint, style="yellow")
     return ExitCode.VALID
+
+
+def _require_names(which: RunFilter, index: RunIndex) -> None:
+    """Raise ``BadInput`` if a filter has a name that neither Hearsay nor a stored run knows."""
+    workload, fault, bug, campaign = which.workload, which.fault, which.bug, which.campaign
+    if workload and workload not in WORKLOADS and not index.count(RunFilter(workload=workload)):
+        raise BadInput(f"--workload: {not_one_of(workload, WORKLOADS)}")
+    if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
+        raise BadInput(f"--fault: {not_one_of(fault, FAULT_KINDS)}")
+    if bug and bug not in {*CATALOGUE, "none", "any"} and not index.count(RunFilter(bug=bug)):
+        raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
+    if campaign:
+        require_known("--campaign", [campaign], index.values("campaign"))
 
 
 def hint_to_prune(store: Path) -> str:

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.cli.inspecting.check import FileOptions
-from hearsay.harness.cli.inspecting.history import HistoryOptions, show_history
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.run.log import SOURCES, read_run_log
@@ -80,10 +79,25 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
     assert done.stderr.startswith("hearsay: --outcome: 'maybe' is not one of ok, failed, unknown")
 
 
-def test_a_key_that_is_none_is_refused(store: Path) -> None:
-    wanted = HistoryOptions(keys=("nope",))
-    with pytest.raises(BadInput, match="--key: no key 'nope'; there are k0, "):
-        show_history("latest", wanted, store, as_json=False)
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("history latest --key nope", "--key: there is no 'nope', only k0, k1"),
+        ("history latest --process 999", "--process: there is no '999', only 0, 1, 2"),
+        ("history latest --f raed", "; did you mean read?"),
+        ("history latest --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
+        ("log latest --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
+        ("log latest --who n9", "--who: there is no 'n9', only n0, n1, n2, p0"),
+        ("runs --workload regster", "; did you mean register?"),
+        ("runs --fault kil --prune", "; did you mean kill?"),
+        ("runs --bug stale-red", "; did you mean stale-read?"),
+        ("runs --campaign nightly", "--campaign: there is no 'nightly'\n"),
+    ],
+)
+def test_a_mistyped_filter_is_refused(store: Path, typed: str, said: str) -> None:
+    done = hearsay_here(*typed.split(), "--store", store)
+    assert done.returncode == ExitCode.BAD_INPUT
+    assert said in done.stderr
 
 
 def test_a_missing_file_is_not_taken_for_a_run() -> None:

@@ -82,5 +82,5 @@ def test_options_that_select_nothing_print_no_table(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run = run_with(tmp_path, valid())
-    show_history(str(run.path), HistoryOptions(processes=(999,)), tmp_path, as_json=False)
+    show_history(str(run.path), HistoryOptions(end_s=-1), tmp_path, as_json=False)
     assert capsys.readouterr().out == "No operation matches.\n"
