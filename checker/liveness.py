@@ -71,8 +71,8 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
             explanation=f"the cluster did not settle after every fault was healed: {event.detail}",
             details=(*_waits(event), *_elections(traces)),
             at=event.time,
-            since=max((end.time for end in seen if isinstance(end, FaultEnded)), default=None),
-            nodes=tuple(dict.fromkeys(wait.node for wait in event.waits)),
+            since=max((end.time for end in seen if isinstance(end, FaultEnded)), default=0),
+            nodes=_stuck(event),
         )
         for event in settled
         if not event.settled
@@ -117,6 +117,12 @@ def _forgotten(
                     nodes=(node,),
                 )
                 break
+
+
+def _stuck(event: Settled) -> tuple[str, ...]:
+    """Return the nodes that are stuck without waiting for another; without any, all that wait."""
+    by_themselves = [wait for wait in event.waits if not wait.awaits]
+    return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))
 
 
 def _waits(event: Settled) -> Iterator[str]:

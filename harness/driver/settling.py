@@ -55,17 +55,25 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
         return Wait(node, voters, "it is not a voter, and waits for one of them to lead")
     if own is not None and own.recovering:
         return Wait(node, others, "it has lost its disk, and waits for one of them to lead")
-    refusals = [
-        (voter, why) for voter in others if (why := _refusal(voter, status, statuses)) is not None
-    ]
+    if status.role == "follower" and status.leader is not None:
+        return Wait(node, (), f"it does not campaign, because it still {belief(status)}")
+    refusing: dict[str | None, list[NodeId]] = {}
+    for voter in others:
+        refusing.setdefault(_refusal(voter, status, statuses), []).append(voter)
+    willing = tuple(refusing.pop(None, ()))
+    awaited = tuple(voter for voter in others if voter not in willing)
     needed = len(voters) // 2 + 1
     role = status.role.replace("_", "-")
     said = f"as {role} in term {status.term} it needs {needed} of {len(voters)} votes"
     if status.role == "follower":
         said = f"it {belief(status)} in term {status.term} and does not campaign"
-    reasons = "".join(f"; {voter} {why}" for voter, why in refusals)
-    awaited = tuple(voter for voter, _ in refusals)
-    return Wait(node, awaited or others, said + reasons)
+    elif willing and len(willing) + 1 >= needed:
+        # The refusals do not explain why it has not won, so they must not take the blame.
+        said += f", and its own and that of {', '.join(willing)} would be enough"
+        awaited = willing
+    for why, alike in refusing.items():
+        said += f"; {'each of ' if len(alike) > 1 else ''}{', '.join(alike)} {why}"
+    return Wait(node, awaited or others, said)
 
 
 def _refusal(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None:

@@ -126,6 +126,22 @@ def test_without_a_leader_each_says_who_would_refuse_it_and_why() -> None:
     )
 
 
+def test_a_refusal_is_not_blamed_while_the_other_voters_are_a_majority() -> None:
+    statuses = {node: status(node, "pre_candidate", at(1, 4)) for node in (A, B)}
+    of_a, *_ = waits(NODES, statuses | {C: status(C, "follower", at(0, 0), recovering=True)})
+    assert of_a.awaits == (B,)
+    assert "its own and that of b would be enough; c has lost its disk" in of_a.reason
+
+
+def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None:
+    statuses = {node: status(node, "follower", at(1, 4), leader=A) for node in (B, C)}
+    stuck = waits(NODES, statuses | {A: status(A, "pre_candidate", at(1, 4))})
+    assert stuck[0].reason.endswith("votes; each of b, c believes that a leads term 2")
+    verdict = check_liveness([Settled(time=SECOND, settled=False, detail="", waits=stuck)], {})
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].nodes == (B, C)
+
+
 def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
     two = Membership((A, B), (C,))
     leading = status(A, "leader", at(2, 9), leader=A, membership=two)
