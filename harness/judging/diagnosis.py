@@ -21,6 +21,7 @@ from hearsay.harness.run.client_log import Attempt
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, Txn, Write
 from hearsay.histories.cluster.trace import (
     Answered,
+    Appended,
     Applied,
     Booted,
     NodeEvent,
@@ -192,6 +193,8 @@ class Diagnosis:
                 return found
         if anomaly.cycle:  # No single answer is wrong.
             return self._together(answered, acts)
+        if (found := self._executed_again(anomaly, entries, acts)) is not NOTHING:
+            return found
         before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
         return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
 
@@ -268,6 +271,29 @@ class Diagnosis:
         if entry is None or len(found) < 2:
             return ""
         return f"its entry {entry.index} had different results on {' and '.join(found.values())}"
+
+    def _executed_again(self, anomaly: Anomaly, entries: Sequence[_Entry], acts: Acts) -> Found:
+        """Say who executed the append of a repeated element again, and when; else ``NOTHING``."""
+        added = [entry for entry in entries if isinstance(entry.op.call, Append)]
+        if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
+            return NOTHING
+        entry, trace = added[0], self._traces[added[0].node]
+        # Copies of one request have the same digest, wherever they stand in the log.
+        digests = {(e.index, e.term): e.digest for e in trace if isinstance(e, Appended)}
+        own = digests.get((entry.index, entry.term))
+        copies: dict[int, int] = {}
+        for event in trace:
+            if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
+                copies.setdefault(event.index, event.at)
+        if len(copies) < 2:
+            return NOTHING
+        first, second, *_ = copies
+        return Found(
+            f"{entry.node} executed {_named(entry.op, acts)} as entry {first}, and again as entry"
+            f" {second}: it did not notice that the request was repeated",
+            (entry.node,),
+            None if entry.node in self._around.shifted else copies[second],
+        )
 
     def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
         """Say that an element appears more than once because its append was sent again; else ""."""

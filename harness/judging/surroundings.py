@@ -61,9 +61,11 @@ class Surroundings:
         return "; ".join(filter(None, told))
 
     def _last_led(self, at: int) -> str:
-        """Say since when there has been no leader; "" if there is one now, or never was one."""
+        """Say since when there has been no leader; "" if there is one now."""
         last = max(self._life.leaderships, key=lambda led: led.term, default=None)
-        if last is None or last.node in self.shifted:
+        if last is None:
+            return "no node has ever led" if any(self._traces.values()) else ""
+        if last.node in self.shifted:
             return ""
         # A trace ends with the last event, and not when the node stops leading.
         if value_at(self._life.roles[last.node], at, "") == "leader":
@@ -92,6 +94,9 @@ class Surroundings:
                 leaders = sorted({led.node for led in self._life.leaderships if led.term == term})
                 if len(leaders) > 1:
                     yield f"as a result, {' and '.join(leaders)} both became leader of that term"
+            case "entries come from leaders" | "log matching":
+                for each in anomaly.nodes:
+                    yield from self._unelected(each, at)
             case "never settles":
                 longest = max((log[-1].value for log in self._life.logs.values() if log), default=0)
                 for each in anomaly.nodes:
@@ -108,6 +113,16 @@ class Surroundings:
                         yield f"{each} pulled entries from {source}"
             case _:
                 pass
+
+    def _unelected(self, node: str, at: int) -> Iterator[str]:
+        """Say that ``node`` went on leading in a later term than the one that it had won."""
+        won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
+        term = value_at(self._life.terms.get(node, ()), at, 0)
+        if won and won[-1].term < term and value_at(self._life.roles[node], at, "") == "leader":
+            yield (
+                f"{node} had won only term {won[-1].term}, but did not step down when it saw a"
+                f" later one at {won[-1].until_at / SECOND:.3f} s: it kept leading in term {term}"
+            )
 
     def _careless_votes(self, leader: str, at: int) -> Iterator[str]:
         """Say which nodes voted for ``leader`` although their own logs were newer."""

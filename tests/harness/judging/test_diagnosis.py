@@ -20,7 +20,7 @@ from hearsay.harness.run.client_log import Attempt
 from hearsay.harness.run.store import RunStore
 from hearsay.harness.shrinking.regression import read_regression
 from hearsay.harness.simulated.run import simulate
-from hearsay.histories.cluster.trace import Answered, Applied, NodeEvent, RoleChanged
+from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos, changed
@@ -143,6 +143,11 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
         "process 0's addition of 1 took effect more than once: its client sent it 2 times, first to"
         " n0 and last to n1"
     )
+    copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
+    found = Diagnosis(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
+    said, nodes, at = found.of(verdict.anomalies[0])
+    assert said.startswith("n0 executed process 0's addition of 1 as entry 1, and again as entry 2")
+    assert (nodes, at) == (("n0",), 28)
 
 
 @pytest.mark.parametrize(

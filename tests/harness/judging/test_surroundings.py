@@ -15,6 +15,7 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     RoleChanged,
     SourceChosen,
+    TermAdopted,
     Voted,
 )
 from hearsay.histories.history import FaultWindow
@@ -109,6 +110,7 @@ def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -
         node: [Appended(at=at * SECOND, index=at, term=1, digest=0)]
         for node, at in [("n0", 2), ("n1", 1)]
     }
+    traces["n0"].insert(0, RoleChanged(at=1, role="leader", term=1))
     stuck = replace(violation("never settles"), nodes=("n0", "n1"))
     assert Surroundings([], traces).explain(stuck) == "n1 has received no entry since 1.000 s"
 
@@ -125,6 +127,18 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
     assert Surroundings([], traces).explain(stuck) == said
     assert Surroundings([fault("drift-clock", "n1")], traces).explain(stuck) == said
     assert not Surroundings([], {"n0": traces["n0"][:1]}).explain(stuck)
+    assert Surroundings([], {"n0": traces["n0"][1:]}).explain(stuck) == "no node has ever led"
+
+
+def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
+    kept = [RoleChanged(at=1, role="leader", term=1), TermAdopted(at=2 * SECOND, term=2)]
+    wrote = violation("entries come from leaders")
+    assert Surroundings([], {"n0": kept}).explain(wrote) == (
+        "n0 had won only term 1, but did not step down when it saw a later one at 2.000 s: it kept"
+        " leading in term 2"
+    )
+    stepped_down = RoleChanged(at=2 * SECOND, role="follower", term=2)
+    assert not Surroundings([], {"n0": [*kept, stepped_down]}).explain(wrote)
 
 
 def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
