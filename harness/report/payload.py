@@ -69,9 +69,13 @@ def evidence_of(verdict: Verdict) -> frozenset[int]:
     return frozenset(index for anomaly in verdict.anomalies for index in anomaly.evidence)
 
 
+_LEAD: Final = 100 * MS
+
+
 def run_span(data: ReportData) -> tuple[int, int]:
     """Return when the first call or fault began, and the last instant at which anything happened.
 
+    If a node broke a rule before that, the span begins shortly before it did.
     Nodes may outlive the run, and their clocks are good enough for drawing only.  So their events
     count only if nothing else is known.  The span is at least 1 ms long, so that it can be drawn.
     """
@@ -86,7 +90,11 @@ def run_span(data: ReportData) -> tuple[int, int]:
         (boot.at for boot in data.cluster.boots),
     )
     begun = (each.invoked for each in history.ops[:1]), (fault.began for fault in history.faults)
-    first = min(chain(*begun), default=0)
+    found = data.verdict.anomalies if isinstance(data.verdict, Invalid) else ()
+    broken = (
+        max(0, each.at - _LEAD) for each in found if each.at is not None and not each.evidence
+    )
+    first = min([min(chain(*begun), default=0), *broken])
     last = max(seen, default=0) or max(told, default=0)
     return first, max(last, first + (MS if data.is_timed else 1))
 

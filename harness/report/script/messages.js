@@ -332,8 +332,8 @@ function startMoment() {
   const row = seen.find((one) => completedAt(one) === at)
     ?? seen.find((one) => ops.invoked[one] <= at && at < completedAt(one)) ?? -1;
   const since = row >= 0 ? ops.invoked[row] : evidence.length ? at : from;
-  // Nodes that never settle repeat themselves: the end of that time shows it.
-  const began = at - since > LONG ? at - 100e6 : since;
+  // Nodes that never settle repeat themselves: the last second holds a round of votes or pulls.
+  const began = at - since > LONG ? at - 1e9 : since;
   const view = new View(overview.whole.from, overview.whole.to, overview.shortest), pad = Math.max((at - began) * 0.3, 40e6);
   view.show(began - pad, at + pad);
   diagram(plot, view, {

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.checker.raft.life import Boot, End
+from hearsay.checker.verdict import Invalid
 from hearsay.harness.report import payload
 from hearsay.harness.report.packing import packed
 from hearsay.harness.report.payload import (
@@ -23,18 +24,22 @@ from hearsay.harness.report.payload import (
     faults_payload,
     keys_of,
     ops_payload,
+    run_span,
     sample_of,
     to_script_json,
 )
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
 from hearsay.histories.history import FaultWindow
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from tests.harness.report.hostile import NASTY
 from tests.harness.report.synthetic import (
     EMPTY_CLUSTER,
     Shape,
     invalid_report,
+    report_of,
     synthetic_history,
+    two_leaders,
 )
 from tests.harness.report.unpacking import unpacked
 
@@ -44,6 +49,13 @@ def test_script_json_parses_back_and_cannot_leave_its_element() -> None:
     assert json.loads(text) == {"texts": list(NASTY)}
     assert text.isascii()
     assert not set("<>&") & set(text)
+
+
+def test_plots_begin_before_a_violation_that_came_before_the_first_call() -> None:
+    history = parse_history("0: write x 1 [3000000000, 3000000009]")
+    early = replace(two_leaders(), at=2_000_000_000)
+    began, _ = run_span(report_of(history, {"raft": Invalid((early,))}))
+    assert began == 1_900_000_000
 
 
 def test_a_small_history_is_drawn_whole() -> None:
