@@ -108,7 +108,14 @@ def explain(
     if known is not None and len(known.evidence) < len(reduced.ops):
         return known  # It accuses a later answer, but with less evidence.
     evidence = reduced.ops
-    culprit = _first_stuck(evidence, model, budget) or stuck or _last_answer(evidence)
+    culprit = _first_stuck(evidence, model, budget)
+    if culprit is None:
+        # A search that looks ahead gets stuck early, perhaps at an answer that is not wrong.
+        last = _last_answer(evidence)
+        culprit = stuck if stuck is not None and stuck.op.index == last.op.index else last
+        if repeated := tell_of_repeated(part.ops, culprit.op):
+            told, added = repeated
+            return _anomaly(key, told, (*added, culprit.op), culprit.op)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
     details = (*_remarks(reduced), *_prefix_lines(part, prefix, story.clock))
     is_text = isinstance(model, Text)

@@ -465,6 +465,15 @@ def test_a_set_that_was_read_without_an_element(count: int) -> None:
     )
 
 
+def test_no_append_is_accused_if_the_first_impossible_answer_is_too_hard_to_find() -> None:
+    appends = "".join(f"{n}: append x {n}: ok [{n}, {20 + n}]\n" for n in range(7))
+    history = parse_history(f"{appends}9: read x -> [1, 0, 1, 2, 3, 4, 5, 6] [40, 50]")
+    verdict = check(history, AppendList(), budget=Budget(states_max=200))
+    assert isinstance(verdict, Invalid)
+    (anomaly,) = verdict.anomalies
+    assert (anomaly.culprit, anomaly.evidence) == (7, (1, 7))
+
+
 def test_a_list_that_was_read_with_an_element_twice() -> None:
     appends = "0: append x 1: ok [0, 1]\n0: append x 2: ok [2, 3]"
     history = parse_history(f"{appends}\n1: read x -> [1, 2, 1] [4, 5]")
