@@ -22,6 +22,9 @@ SCHEMA_VERSION: Final = 1
 MEMBERS_MAX: Final = 20
 """At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
 
+STEPS_MAX: Final = 12
+"""A shrunk run keeps hundreds of steps if time ran out; only this many of them are listed."""
+
 VERDICTS: Final = tuple(CODES)
 NOT_RUN: Final = "not run"
 
@@ -52,7 +55,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
         size: The number of failures; ``members`` lists some of them.
         failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
             same way ``failed_again`` times.
-        story: The steps of the shrunk run.
+        story: The first steps of the shrunk run.
         shrunk_run: The shrunk run's name below the store, or empty.
         not_shrunk: Why there is no shrunk run, or empty.
     """
@@ -222,10 +225,16 @@ def _group(group: Group, tasks: Sequence[Task]) -> FailureGroup:
         members=tuple(_failure(ran, tasks[ran.task]) for ran in group.members[:MEMBERS_MAX]),
         failed_again=group.failed_again,
         run_again=len(group.again),
-        story=() if shrunk is None else shrunk.story,
+        story=() if shrunk is None else _beginning_of(shrunk.story),
         shrunk_run="" if shrunk is None else shrunk.run,
         not_shrunk=not_shrunk,
     )
+
+
+def _beginning_of(story: tuple[str, ...]) -> tuple[str, ...]:
+    if len(story) <= STEPS_MAX + 1:
+        return story
+    return (*story[:STEPS_MAX], f"... and {len(story) - STEPS_MAX:,} more steps")
 
 
 def _failure(ran: Ran, task: Task) -> FailedRun:

@@ -117,6 +117,11 @@ def test_the_page_says_what_failed_why_and_how_to_see_it_again() -> None:
     assert "<script" not in made
 
 
+def test_a_run_that_was_hardly_shrunk_does_not_fill_the_page() -> None:
+    (group,) = summary(failing(1, "kill"), shrunk(1, *["kill"] * 200)).groups
+    assert group.story[11:] == ("11 s  kill", "... and 188 more steps")
+
+
 def test_a_missed_canary_is_said_aloud() -> None:
     assert "Self-test failed" in page(summary(ran(0), MISSED))
     assert "There was no self-test" in page(summary(ran(0), canary="none"))
