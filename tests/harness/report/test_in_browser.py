@@ -220,7 +220,7 @@ def test_a_moment_without_faults_names_the_ones_before_and_after_it(show: Show) 
         assert f"no fault held; fault 1 ({first.kind} n0) ended 1.00 ms before" in told
         assert f"fault 2 ({second.kind} " in told
         tab.ask("(at) => hearsay.pickMoment(at)", first.ended)
-        assert f"fault 1 {first.kind} n0" in tab.text("#picked")
+        assert f"fault 1 ({first.kind} n0) held" in tab.text("#picked")
 
 
 def test_a_phone_shows_the_evidence_as_a_list(show: Show) -> None:
