@@ -95,6 +95,7 @@ def failure_lines(
         return list(explanation_lines(verdicts, history))
     known = len(whole.anomalies)
     of_all = f"The first {known} of {known + whole.more:,}" if whole.more else f"All {known}"
+    lines: list[str] = []
     for room in _ROOMS:
         lines = _screen(whole.anomalies[0], history, room, width)
         if known > 1:

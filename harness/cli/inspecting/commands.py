@@ -9,12 +9,7 @@ from typing import Annotated
 
 import typer
 
-from hearsay.harness.cli.completion import (
-    complete_bug,
-    complete_faults,
-    complete_system,
-    complete_workload,
-)
+from hearsay.harness.cli.completion import complete_faults, complete_system, complete_workload
 from hearsay.harness.cli.options import (
     EPILOG,
     STORE,
@@ -300,23 +295,13 @@ def runs(
             "unreadable."
         ),
     ] = None,
-    workload: Annotated[
-        str | None,
-        typer.Option(help="List only runs of this workload.", autocompletion=complete_workload),
-    ] = None,
+    workload: Annotated[str | None, typer.Option(help="List only runs of this workload.")] = None,
     fault: Annotated[
-        str | None,
-        typer.Option(
-            help="List only runs with this kind of fault, or 'none'.",
-            autocompletion=complete_faults,
-        ),
+        str | None, typer.Option(help="List only runs with this kind of fault, or 'none'.")
     ] = None,
     bug: Annotated[
         str | None,
-        typer.Option(
-            help="List only runs with this deliberate bug, or 'none', or 'any'.",
-            autocompletion=complete_bug,
-        ),
+        typer.Option(help="List only runs with this deliberate bug, or 'none', or 'any'."),
     ] = None,
     since: Annotated[
         str | None,

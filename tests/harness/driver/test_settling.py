@@ -15,6 +15,7 @@ from hearsay.harness.exploration.bug_hunt import plan_of
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.simulated import run
 from hearsay.harness.simulated.run import simulate
+from hearsay.histories import op
 from hearsay.histories.cluster.event import Settled, Wait
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -137,7 +138,8 @@ def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None
     statuses = {node: status(node, "follower", at(1, 4), leader=A) for node in (B, C)}
     stuck = waits(NODES, statuses | {A: status(A, "pre_candidate", at(1, 4))})
     assert stuck[0].reason.endswith("votes; each of b, c believes that a leads term 2")
-    verdict = check_liveness([Settled(time=SECOND, settled=False, detail="", waits=stuck)], {})
+    ending = Settled(time=op.Nanos(1), settled=False, detail="", waits=stuck)
+    verdict = check_liveness([ending], {})
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].nodes == (B, C)
 

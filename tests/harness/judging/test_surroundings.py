@@ -131,7 +131,10 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
 
 
 def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
-    kept = [RoleChanged(at=1, role="leader", term=1), TermAdopted(at=2 * SECOND, term=2)]
+    kept: list[NodeEvent] = [
+        RoleChanged(at=1, role="leader", term=1),
+        TermAdopted(at=2 * SECOND, term=2),
+    ]
     wrote = violation("entries come from leaders")
     assert Surroundings([], {"n0": kept}).explain(wrote) == (
         "n0 had won only term 1, but did not step down when it saw a later one at 2.000 s: it kept"
