@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
 from hearsay.system_under_test.conditions import Condition
 from hearsay.system_under_test.machine import ClockCondition, DiskCondition, Full
@@ -43,6 +43,10 @@ class Evidence:
 
     words: str = ""
     effect: bool | None = None
+
+
+UNMET: Final = Evidence("it met no traffic that it could disturb", effect=False)
+"""The evidence of a link condition that did nothing, whatever other faults did on its links."""
 
 
 def together(parts: Iterable[Evidence]) -> Evidence:

@@ -24,7 +24,7 @@ from hearsay.system_under_test.conditions import (
     Throttled,
     Weather,
 )
-from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.control import UNMET, Evidence
 
 _SAID: Final = (
     ("bytes_dropped", "dropped", "byte"),
@@ -56,8 +56,8 @@ _MEDDLED: Final = {
 
 def evidence_of(condition: Condition, since: Sequence[LinkCounts]) -> Evidence:
     """Return evidence of the effect of ``condition``, from the counts ``since`` it was imposed."""
-    proofs = _proofs(condition)
-    return Evidence(summary(since), any(getattr(did, name) for did in since for name in proofs))
+    met = any(getattr(did, name) for did in since for name in _proofs(condition))
+    return Evidence(summary(since), effect=True) if met else UNMET
 
 
 def summary(since: Sequence[LinkCounts]) -> str:

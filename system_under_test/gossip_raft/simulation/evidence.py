@@ -20,7 +20,7 @@ from hearsay.system_under_test.conditions import (
     Throttled,
     Weather,
 )
-from hearsay.system_under_test.control import Evidence, Link
+from hearsay.system_under_test.control import UNMET, Evidence, Link
 
 _SAID: Final = (
     ("dropped", "dropped", "message"),
@@ -47,7 +47,7 @@ def evidence_of(
     """Return what happened on links while ``condition`` held, and whether it had any effect."""
     did = [after[link] - before[link] for link in after]
     met = any(since[name] for since in did for name in _proofs(condition))
-    return Evidence(summary(before, after), met)
+    return Evidence(summary(before, after), effect=True) if met else UNMET
 
 
 def summary(before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[str]]) -> str:

@@ -20,7 +20,7 @@ from hearsay.system_under_test.conditions import (
     Throttled,
     Weather,
 )
-from hearsay.system_under_test.control import Evidence
+from hearsay.system_under_test.control import UNMET
 from hearsay.system_under_test.names import Nanos
 
 NANOS = Nanos(5)
@@ -55,6 +55,8 @@ def test_a_condition_took_effect_if_what_it_does_was_done(
     condition: Condition, did: LinkCounts
 ) -> None:
     assert evidence_of(condition, [QUIET, did]).effect
-    assert evidence_of(condition, [QUIET]) == Evidence(
-        "nothing was dropped, delayed or broken", effect=False
-    )
+    assert evidence_of(condition, [QUIET]) == UNMET
+
+
+def test_a_condition_without_effect_does_not_tell_what_other_faults_did() -> None:
+    assert evidence_of(SlowClose(NANOS), [LinkCounts(bytes_dropped=61)]) == UNMET
