@@ -59,10 +59,10 @@ class Patience:
     """How long the cluster may take for each of its duties, in nanoseconds.
 
     Attributes:
-        elect: For an undisturbed majority to have a leader.
-        abdicate: For a leader that hears no other node to step down.
-        commit: For an entry of an undisturbed leader to be committed, and for all nodes that were
-            never disturbed to know it.
+        elect: The time for an undisturbed majority to have a leader.
+        abdicate: The time for a leader that hears no other node to step down.
+        commit: The time until an entry of an undisturbed leader is committed, and all nodes that
+            were never disturbed know that.
     """
 
     elect: int

@@ -73,9 +73,10 @@ class SumModel(Protocol):
     def first_sum(self) -> int: ...
 
     def adds(self, call: Call, outcome: Ok | None) -> tuple[int | None, int] | None:
-        """Return the sum right after the call, if the answer reveals it, and the amount added.
+        """Return the pair (sum right after the call, amount that the call added).
 
-        Return ``None`` if the answer is not a sum at all.
+        The sum is ``None`` if the answer does not reveal it. Return ``None`` instead of a pair if
+        the answer is not a sum at all.
         """
         ...
 
@@ -139,9 +140,9 @@ class Budget:
 
 
 def answers_in(history: History) -> Observations:
-    """Count the answers in ``history`` that revealed state; if none did, add the reasons.
+    """Count the answers in ``history`` that revealed state, such as reads that saw a value.
 
-    Cost: O(n).
+    If there are none, the result's ``left_out`` says why. Cost: O(n).
     """
     used = history.observations()
     if used == 1 and all(type(op.call) is GenerateId for op in history.first_of_each_function()):
@@ -155,7 +156,10 @@ def answers_in(history: History) -> Observations:
 
 
 def calls_that_saw_nothing(history: History) -> tuple[tuple[str, int], ...]:
-    """Return why a history has no observation, as (reason, number of calls).  Cost: O(n)."""
+    """Count calls by outcome, as (reason, count) pairs that explain why nothing was observed.
+
+    An example of a pair is ("failed calls", 3). Cost: O(n).
+    """
     reasons = ("answers that revealed nothing", "failed calls", "calls of unknown outcome")
     counted = zip(reasons, history.counts(), strict=True)
     return tuple((reason, count) for reason, count in counted if count)

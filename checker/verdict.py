@@ -102,7 +102,7 @@ class Observations:
 
 @dataclass(frozen=True, slots=True)
 class Valid:
-    """Something was observed, and nothing is wrong with it.
+    """The verdict that something was observed, and that nothing is wrong with it.
 
     ``note`` says what was observed ("4,203 reads; left out: 2 reads without an answer").
     ``concluded`` creates such a verdict.
@@ -117,7 +117,7 @@ class Valid:
 
 @dataclass(frozen=True, slots=True)
 class Invalid:
-    """A rule was broken.
+    """The verdict that a rule was broken.
 
     ``note`` says what follows from all anomalies together, and ``more`` how many were found beyond
     those that the verdict carries.
@@ -133,7 +133,7 @@ class Invalid:
 
 @dataclass(frozen=True, slots=True)
 class Inconclusive:
-    """The check proved neither validity nor a violation.  It must never be read as valid."""
+    """The verdict that neither validity nor a violation was proven; never read it as valid."""
 
     cause: Cause
     detail: str
@@ -172,7 +172,10 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
 
 
 def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
-    """Return ``verdict`` with a note of what was left out before its checker saw the history."""
+    """Return ``verdict`` with ``left_out``, pairs of (reason, count), added to its text.
+
+    The pairs describe operations that were removed before the checker saw the history.
+    """
     said = Observations(used=0, what="", left_out=left_out).left_out_in_words
     if not said:
         return verdict

@@ -19,7 +19,7 @@ from hearsay.histories.values import same
 class Tally:
     """Counts the observations that a checker uses, and those that it leaves out, by reason.
 
-    ``what`` and the reasons are plurals, as in ``Observations``.
+    ``what`` names the observations in the plural ("snapshots"). The reasons are plurals, too.
     """
 
     what: str
@@ -37,7 +37,11 @@ class Tally:
             self.used += count
 
     def observed(self, history: History) -> Observations:
-        """Return the counts; if all are zero, add why the calls of ``history`` observed nothing."""
+        """Return the counts as ``Observations``.
+
+        If nothing was counted, the result lists the outcomes of the calls in ``history`` as
+        reasons.
+        """
         left_out = tuple((reason, count) for reason, count in self.left_out.items() if count)
         if not self.used and not left_out:
             left_out = calls_that_saw_nothing(history)
@@ -90,7 +94,7 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
 
 
 def by_key_of(seen: Seen, tally: Tally) -> dict[str, Value] | None:
-    """Return ``seen`` as a dictionary, or ``None`` if it has two different values for one key.
+    """Turn the (key, value) pairs ``seen`` into a dict; ``None`` if one key has two values.
 
     Such a snapshot is counted as left out.
     """

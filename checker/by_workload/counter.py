@@ -21,11 +21,11 @@ _BITS_MAX: Final = 2**20
 
 @dataclass(frozen=True, slots=True)
 class CounterChecker:
-    """Check that every answer is a possible sum.
+    """Check that every answer of a counter is a sum that the counter may have had.
 
-    It must include all changes that ended before its call began.  It may include changes that were
-    concurrent with the call or have an unknown outcome.  In a Hearsay run, only the last of each
-    counter's final reads is checked, because earlier reads may be stale.
+    The sum must include all changes that ended before its call began. It may include changes that
+    were concurrent with the call or have an unknown outcome. In a Hearsay run, only the last of
+    each counter's final reads is checked, because earlier reads may be stale.
 
     Passing is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
     O(open changes * distinct sums).

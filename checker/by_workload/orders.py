@@ -20,7 +20,7 @@ from hearsay.histories.values import identity, same
 
 @dataclass(frozen=True, slots=True)
 class LongForkChecker:
-    """Check that of two snapshots of the same keys, one has everything that the other has.
+    """Check that, of any two snapshots of the same keys, one shows all writes that the other shows.
 
     Each key must be written only once.  Two snapshots that each show a write that the other lacks
     are a long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid
@@ -181,7 +181,10 @@ class _Writes:
 
 
 class KeysRead(NamedTuple):
-    """The keys that a read asked for, and whether it returns all values written to each, or one."""
+    """The keys that a read asked for.
+
+    ``all_values`` is true if the read returns every value written to a key, not just one.
+    """
 
     keys: tuple[str, ...]
     all_values: bool

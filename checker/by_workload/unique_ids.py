@@ -17,7 +17,7 @@ from hearsay.histories.values import identity
 
 @dataclass(frozen=True, slots=True)
 class UniqueIdsChecker:
-    """Compare all identifiers of a history, whatever their key and time."""
+    """Check that no identifier was given out twice, under any key and at any time."""
 
     name: str = "unique-ids"
 

@@ -95,7 +95,10 @@ FORMS: Final[Mapping[str, Form]] = MappingProxyType(
 
 
 def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
-    """Return the name of ``model`` and the argument of its factory; None if it is not built in."""
+    """Return (name, parameter) of a built-in model, or ``None`` for any other model.
+
+    The parameter is the initial value, the number of permits, or ``None`` if the model has none.
+    """
     if isinstance(model, CasRegister):
         return model.name, model.initial[1]
     if isinstance(model, Counter):

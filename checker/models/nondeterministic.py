@@ -17,7 +17,7 @@ class Choice(Generic[State]):
 
 
 class Specification(Protocol[State]):
-    """The least that a model must have, so that users can write one in ten lines.
+    """The minimal interface of a user's own model: an ``initial`` state and a ``step`` function.
 
     ``step`` returns the state afterwards, a ``Choice`` of states, or why the answer cannot be
     given; ``outcome`` is None for an indeterminate call.  A specification may also have
@@ -57,7 +57,7 @@ class Possibilities(Generic[State]):
             self.relies_on = specification.relies_on
 
     def is_of(self, kind: type[object]) -> bool:
-        """Return whether the specification is exactly of this class."""
+        """Return whether the wrapped specification's class is exactly ``kind``."""
         return type(self._specification) is kind
 
     def step(

@@ -60,7 +60,7 @@ class Ballot:
         self._make_durable(event.term, event.vote, here)
 
     def entered(self, event: TermAdopted | RoleChanged | Voted, here: Sighting) -> None:
-        """Record that the node acts in ``event.term``; report it if that term is an old one."""
+        """Record that the node acts in ``event.term``; report a violation if its term went back."""
         if event.term < self.term:
             self._report(
                 Invariant.TERMS,
@@ -78,7 +78,7 @@ class Ballot:
         self._vote(event.term, event.candidate, here)
 
     def leads(self, term: int, here: Sighting) -> None:
-        """Check that a new leader's own vote is durable: it was counted in the election."""
+        """Check that a new leader's vote for itself is durable, since the election counted it."""
         self._reveal(term, here)
         if self._durable_votes.get(term) != self._node:
             self._report(

@@ -23,10 +23,7 @@ BEFORE_ALL_TERMS: Final = -1
 
 @dataclass(frozen=True, slots=True)
 class TraceEvidence:
-    """Which traces are incomplete when the check finishes.
-
-    ``silent`` holds the members whose trace is missing or incomplete.
-    """
+    """The members whose trace is missing or incomplete when the check finishes (``silent``)."""
 
     silent: frozenset[str]
 
@@ -78,7 +75,7 @@ class Cluster:
         self._terms.setdefault(term, here)
 
     def begun(self, term: int) -> None:
-        """Record that an election is held in ``term``: some node has decided on its vote."""
+        """Record that an election was held in ``term``, because some node voted in it."""
         self._begun.add(term)
 
     def voted(self, term: int, voter: str, candidate: str) -> None:
@@ -145,7 +142,7 @@ class Cluster:
         return prefix
 
     def snapshot(self, log: Prefix, image: int, here: Sighting) -> None:
-        """Check that equal logs have equal snapshots; ``image`` is the digest of this one."""
+        """Check that all snapshots of ``log`` are equal; ``image`` is the digest of the new one."""
         first_image, first = self._images.setdefault(log, (image, here))
         if first_image != image:
             self._findings.report(

@@ -14,7 +14,11 @@ from hearsay.checker.raft.prefix import Prefix, common, holds
 
 @dataclass(frozen=True, slots=True)
 class TermPrefix:
-    """A log prefix and a term: either a promise made in that term, or its leader's initial log."""
+    """A log prefix together with a term.
+
+    The prefix is either a promise (committed or acknowledged in that term), or the log with which
+    the leader of that term was elected.
+    """
 
     term: int
     prefix: Prefix
@@ -35,7 +39,9 @@ class Gap:
 
 
 class Completeness:
-    """Compares every promise with every election of a later term, in any order of arrival.
+    """Checks that each new leader's log has all promises (committed prefixes) of earlier terms.
+
+    Promises and elections may arrive in any order.
 
     1. ``joins[k]`` is the longest promise of the first k + 1 terms that made any.  A log that
        contains it contains all their promises, unless these diverge.

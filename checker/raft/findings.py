@@ -80,7 +80,7 @@ class Sighting:
 
 
 def is_wiped(event: Booted) -> bool:
-    """Return whether the node starts with an empty disk and knows that it once held something."""
+    """Return whether the node boots with an empty disk and knows that it has lost its data."""
     return event.recovering and event.term == 0 and event.last_index == 0
 
 
@@ -110,7 +110,7 @@ class Violations:
         *sightings: Sighting | None,
         blamed: Sighting | None = None,
     ) -> None:
-        """Record a violation that ``sightings`` show, the last one being where it was found.
+        """Record a violation; ``sightings`` are its evidence, and the last one revealed it.
 
         ``blamed`` is the event that broke the rule, if the other sightings only show the context.
         """

@@ -48,7 +48,10 @@ class Boot:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class End:
-    """The last event before ``node`` stopped or died; ``reason`` is "" if it did not give one."""
+    """The end of a node's process: ``at`` is the time of its last event before it stopped or died.
+
+    ``reason`` is "" if the node did not give one.
+    """
 
     node: str
     at: int
@@ -57,7 +60,7 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class Point(Generic[T]):
-    """A value that holds from ``at`` on."""
+    """A point of a time series: ``value`` holds from ``at`` (nanoseconds) until the next point."""
 
     at: int
     value: T

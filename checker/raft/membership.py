@@ -105,11 +105,11 @@ class Electorate:
         self.voters, self._since, self._seen = event.voters, event.index, here
 
     def installed(self, index: int, here: Sighting) -> None:
-        """Record a snapshot up to ``index``, which may bring several changes at once."""
+        """Record that a snapshot up to ``index`` was installed; it may cover several changes."""
         self._since, self._seen = max(self._since, index), here
 
     def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:
-        """Check a change begun by this node as leader of ``term``; call this before ``changed``."""
+        """Check that this leader may begin a membership change; call this before ``changed``."""
         if self._since > committed.index:
             self._report(
                 f"{self._node}, leader of term {term}, began to change the membership at entry"
