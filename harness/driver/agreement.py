@@ -77,7 +77,7 @@ def _unfinished(node: NodeId, status: Status, leader: NodeId, last: Position) ->
 
 
 def belief(status: Status) -> str:
-    """Return what a node believes about the leader, in words that can follow its name."""
+    """Return a phrase such as "believes that n0 leads" or "knows no leader"."""
     return "knows no leader" if status.leader is None else f"believes that {status.leader} leads"
 
 

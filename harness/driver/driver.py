@@ -279,7 +279,7 @@ class Driver:
         return self._taken()
 
     def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
-        """Record that healing is over; journal every remaining fault as ended with ``evidence``."""
+        """Record that healing is over; end each fault that still holds, with this ``evidence``."""
         self._advance(now)
         for fault in sorted(self._faults_held):
             self._fault_ended(fault, evidence)
@@ -339,7 +339,7 @@ class Driver:
         return self._taken()
 
     def redraw(self, rng: random.Random) -> None:
-        """Let the generator draw from ``rng`` from now on; calls in flight stay as they are."""
+        """Make the workload's generator draw from ``rng`` from now on; calls in flight go on."""
         self._generator = redrawn(self._generator, rng)
 
     # --- phases ------------------------------------------------------------------

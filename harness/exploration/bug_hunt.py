@@ -68,7 +68,10 @@ class Hunt:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HuntSummary:
-    """All hunts for one bug; medians include what was spent on hunts that missed it."""
+    """The results of all hunts for one bug.
+
+    The medians of runs and time also count the hunts that missed the bug.
+    """
 
     bug: str
     hunts: tuple[Hunt, ...]
@@ -189,7 +192,7 @@ def anomalies(verdicts: dict[str, Verdict]) -> tuple[str, ...]:
 
 
 def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
-    """Return a row for each bug, in the order of the catalogue, with the control group last."""
+    """Group hunts by bug, in the order of the catalogue; hunts on correct nodes come last."""
     by_bug: dict[str, list[Hunt]] = {}
     for one in hunts:
         by_bug.setdefault(one.bug, []).append(one)

@@ -83,7 +83,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Draft:
-    """What a seed has drawn for a run, before its faults are planned.
+    """The settings of a simulated run as drawn from its seed, before its faults are planned.
 
     Attributes:
         rare: The probability of an unusual event, such as a long delay, per message and node start.

@@ -146,7 +146,7 @@ def _world(config: RunOptions, draft: Draft) -> WorldOptions:
 
 
 def refitted(plan: Plan) -> Plan:
-    """Return a mutated plan with batch limits and client time-outs that fit its other settings."""
+    """Adjust the batch limits and client time-outs of a mutated plan to its other settings."""
     config, world = _fitted(plan.config, plan.world)
     return replace(plan, config=config, world=_roomy(config, world))
 

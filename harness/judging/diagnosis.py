@@ -61,7 +61,7 @@ class _State:
 
 
 class Found(NamedTuple):
-    """A sentence that says what went wrong, without its full stop, and the nodes to blame.
+    """A diagnosis: a sentence that says what went wrong (no full stop), and the nodes to blame.
 
     ``at`` is when they went wrong, if that was before clients could see it.
     """

@@ -110,7 +110,7 @@ class Question:
     is_initial_seen: bool = False
 
     def begun(self, history: History) -> History:
-        """Return the history with one more client, which wrote the initial contents at its start.
+        """Return ``history`` with an extra client that writes the initial contents at the start.
 
         Raises:
             BadInput: An object cannot hold such contents.
@@ -302,7 +302,7 @@ def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
 
 
 def weaker(condition: str | None) -> str | None:
-    """Return ``condition`` if it is weaker than linearizability, the default; else ``None``."""
+    """Return ``condition``, or ``None`` if it is linearizability, which is checked by default."""
     return None if condition == LINEARIZABLE else condition
 
 

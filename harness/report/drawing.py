@@ -33,7 +33,10 @@ WIDTH_MIN_PX: Final = 640.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bar:
-    """The box of one operation, and the texts in and under it; ``full`` is not cut."""
+    """The box that shows one operation in the drawing, with the texts in and under it.
+
+    ``call`` and ``answer`` may be shortened to fit; ``full`` has both at full length.
+    """
 
     x: float
     y: float

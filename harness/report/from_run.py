@@ -40,7 +40,7 @@ _READ_ONLY: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stored:
-    """The result of an analysis.
+    """The result of ``store_verdict``: the analysis, and what became of the verdict and the report.
 
     Attributes:
         analysis: The analysis with its diagnoses.
@@ -55,7 +55,7 @@ class Stored:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Communication:
-    """Who talked with whom in a run.
+    """The messages of a run, and the nodes that each operation was sent to.
 
     Attributes:
         messages: The messages around what went wrong.
@@ -141,7 +141,7 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
 
 
 def communication(run: RunDirectory, analysis: Analysis) -> Communication:
-    """Find out who talked with whom.
+    """Collect the messages of a run, and the nodes that each operation was sent to.
 
     A simulated run is repeated to record its messages.  Messages are derived from traces instead if
     the run was live, or if the code has changed so that the repetition gives a different history.

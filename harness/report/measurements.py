@@ -77,9 +77,9 @@ def _quantiles(latency: Int64s) -> tuple[Nanos, ...] | None:
 
 
 def bucket_width(span_ns: int, ops: int) -> int:
-    """Return the width of a bucket for a run of that length and size, in nanoseconds.
+    """Choose the width of a chart's time buckets for ``ops`` operations in ``span_ns``.
 
-    It is 1, 2 or 5 times a power of ten.
+    The width is in nanoseconds, and is 1, 2 or 5 times a power of ten.
     """
     buckets = min(max(ops // OPS_PER_BUCKET, BUCKETS_MIN), BUCKETS_MAX)
     wanted = max(1, -(-span_ns // buckets))
@@ -119,7 +119,7 @@ def series_by_function(columns: Columns, began: int, ended: int) -> dict[str, Se
 
 
 def series_of(columns: Columns, began: int, ended: int, width: int | None = None) -> Series:
-    """Return the series of all operations between two instants, in buckets of ``width`` ns.
+    """Return rates and latencies from ``began`` to ``ended``, in buckets of ``width`` ns.
 
     Without ``width``, ``bucket_width`` chooses one that suits the run.
     """

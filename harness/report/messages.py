@@ -133,7 +133,7 @@ def derived_messages(
     attempts: Mapping[int, Sequence[Attempt]],
     moments: Sequence[int],
 ) -> Messages:
-    """Return the messages of ``derived`` that are nearest to ``moments``, with a remark."""
+    """Derive messages from the traces, and keep those that departed nearest to ``moments``."""
     remark = _DERIVED if traces else ""
     if attempts:
         remark += _MET

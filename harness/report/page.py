@@ -175,7 +175,7 @@ def _sentence(text: str) -> str:
 
 
 def verdict_remark(verdict: Verdict) -> str:
-    """Return the remark on a checker's verdict in the table of checks."""
+    """Return the text that the report's table of checks shows beside ``verdict``."""
     match verdict:
         case Valid(note=note):
             return note

@@ -17,7 +17,10 @@ from hearsay.workloads.client_options import Contact
 
 
 def writes_of(history: History, workload: Workload) -> dict[Write, int]:
-    """Return the operation behind each write; a client numbers its writes, but not its reads."""
+    """Map each write request, as (client, sequence number), to the index of its operation.
+
+    Clients number their writes from 1; reads get no number.
+    """
     counts: dict[str, int] = {}
     writes: dict[Write, int] = {}
     for op in history.ops:
@@ -34,7 +37,7 @@ def routes_from_traces(
     traces: Mapping[str, Sequence[NodeEvent]],
     writes: Mapping[Write, int],
 ) -> dict[int, str]:
-    """Describe routes by operation, as far as the traces of a run show them.
+    """Return, by operation index, which nodes handled the operation, as far as traces show.
 
     For an acknowledged write that is the node that acknowledged it, and its log entry.  If clients
     always ask the same node first, that node is named for every operation.
@@ -53,7 +56,7 @@ def routes_from_attempts(
     traces: Mapping[str, Sequence[NodeEvent]] = MappingProxyType({}),
     writes: Mapping[Write, int] = MappingProxyType({}),
 ) -> dict[int, str]:
-    """Describe routes by operation: each attempt with its answer, and the log entry of a write."""
+    """Return, by operation index, each attempt with its answer, and the log entry of a write."""
     entries = _entries(traces, writes)
     routes: dict[int, str] = {}
     for index, made in attempts.items():

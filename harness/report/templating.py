@@ -17,7 +17,7 @@ from hearsay.histories.quantities import counted, describe_duration
 
 
 def environment(package: str, **filters: Callable[..., Any]) -> Environment:
-    """Return an environment for the templates in ``package``, with ``filters`` and common ones."""
+    """Return a Jinja environment for the templates in ``package``, with extra ``filters``."""
     made = Environment(
         loader=PackageLoader(package),
         autoescape=True,

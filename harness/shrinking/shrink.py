@@ -85,7 +85,7 @@ def failures_in(verdicts: dict[str, Verdict]) -> tuple[Failure, ...]:
 
 
 class Spent(Exception):
-    """The budget of the search is used up."""
+    """Raised when the budget for shrinking is used up."""
 
 
 class Shrinking:

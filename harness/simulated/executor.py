@@ -52,7 +52,7 @@ LOOK_INTERVAL: Final = Nanos(100_000_000)
 
 
 class SimulatedRun:
-    """One simulated run.
+    """Executes one simulated run: it performs the driver's effects on a simulated cluster.
 
     When ``run`` returns, ``events`` is the journal, and ``problem`` says why the run is incomplete,
     or is ``None``.

@@ -153,7 +153,7 @@ class Simulated:
 
 
 def mutant_of(plan: Plan) -> Mutant:
-    """Return the kind of nodes that the configuration names: with a bug of the zoo, or correct."""
+    """Return the mutant that ``plan.config.bug`` names, or ``CORRECT`` if it names none."""
     return CORRECT if plan.config.bug is None else CATALOGUE[plan.config.bug]
 
 

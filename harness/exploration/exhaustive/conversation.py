@@ -31,7 +31,9 @@ class Opening(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Conversation:
-    """A conversation of ``members``; messages to others are lost.
+    """One step of an exhaustive search: ``opening`` sets off messages among ``members``.
+
+    Messages to other nodes are lost.
 
     Messages are numbered as they are sent. Those in ``lost`` are lost, and so are all that come
     after number ``end``.

@@ -78,7 +78,7 @@ The values do not matter: in practice all lie between ``SILENCE`` and ``PATIENCE
 
 @dataclass(frozen=True, slots=True)
 class NodeTemplate:
-    """The properties that all nodes of a cluster share."""
+    """What is needed to build the nodes of a cluster: configurations, rules and storage wrapper."""
 
     configs: tuple[NodeConfig, ...]
     rules: Rules
@@ -139,7 +139,7 @@ class Participant:
     # --- what happens to it ----------------------------------------------------
 
     def time_out(self) -> None:
-        """Let the node's timeout end: it campaigns or, if it leads, notices that nobody answers."""
+        """Advance the clock past the node's timeout: it campaigns or, as leader, checks quorum."""
         if self._role == Role.LEADER.value:
             self.tick()  # A leader begins to watch its majority with its first tick.
         self._pass(PATIENCE)

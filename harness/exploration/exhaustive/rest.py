@@ -30,7 +30,7 @@ The reports that leaders hold are from an earlier incarnation.
 
 
 class Slot(NamedTuple):
-    """A slot of a log: the term of its entry, and whether a client asked for the entry.
+    """One log entry, reduced to its term and whether a client requested it.
 
     Only one node writes in a term, and it never writes a slot twice. So a slot and its index
     identify the entry.

@@ -92,7 +92,7 @@ def told(step: Conversation) -> str:
 
 
 class Stage(JudgedWorld):
-    """A directed world that follows the steps of a schedule, and nothing else."""
+    """A hand-driven cluster that replays one schedule of the exhaustive search."""
 
     def __init__(self, nodes: int, bug: str | None) -> None:
         super().__init__()
