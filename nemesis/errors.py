@@ -26,7 +26,7 @@ class UnsupportedFault(NemesisError):
 
 
 class CannotBite(NemesisError):
-    """The system has the capability, but the fault would have no effect there."""
+    """A fault would have no effect on this system, although the system supports it."""
 
 
 class MalformedSchedule(NemesisError, ValueError):

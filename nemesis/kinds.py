@@ -110,7 +110,10 @@ class FaultSeries:
         return f"every {self.period_ns / 1e9:g} s, {held}: {what}"
 
     def steps(self, at_ns: int, duration_ns: int) -> tuple[Timed, ...]:
-        """Return the steps that fill ``duration_ns`` from ``at_ns`` on, with every fault."""
+        """Return the timed faults of this series, from ``at_ns`` on for about ``duration_ns``.
+
+        Every fault occurs at least once, even if that takes longer.
+        """
         count = max(len(self.faults), duration_ns // self.period_ns)
         return tuple(
             Timed(
@@ -158,7 +161,7 @@ def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
 
 
 def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
-    """Return all faults that these variants contain, each once."""
+    """Return the distinct faults in ``variants``, each of which is a fault or a series of them."""
     found: dict[Fault, None] = {}
     for variant in variants:
         found |= dict.fromkeys(variant.faults if isinstance(variant, FaultSeries) else (variant,))

@@ -91,10 +91,9 @@ class Schedule(Struct, frozen=True, kw_only=True):
 
 
 def arranged(steps: Iterable[Timed], healed_ns: int) -> Schedule:
-    """Return the schedule of these ``steps``, which may be in any order, healed at ``healed_ns``.
+    """Sort ``steps`` into a schedule that ends with ``HealAll`` at ``healed_ns``.
 
-    A fault that would last beyond the end is cut short, and one that would only begin then is left
-    out.
+    A fault that would last longer is cut short; one that would begin then or later is left out.
     """
     kept = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))

@@ -14,7 +14,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class Named(Struct, frozen=True, tag_field="role", tag="named"):
-    """The nodes with these names."""
+    """A target: the nodes with the given names."""
 
     nodes: tuple[NodeId, ...]
 
@@ -24,35 +24,35 @@ class Named(Struct, frozen=True, tag_field="role", tag="named"):
 
 
 class Leader(Struct, frozen=True, tag_field="role", tag="leader"):
-    """The leader; if none is known, a random node."""
+    """A target: the leader or, if none is known, a random node."""
 
 
 class Follower(Struct, frozen=True, tag_field="role", tag="follower"):
-    """A random node that does not lead; if there is no other, the leader."""
+    """A target: a random node that does not lead, or the leader if there is no other node."""
 
 
 class AnyNode(Struct, frozen=True, tag_field="role", tag="any"):
-    """A random node, whatever its role."""
+    """A target: a random node, whatever its role."""
 
 
 class Minority(Struct, frozen=True, tag_field="role", tag="minority"):
-    """As many random nodes as the cluster can lose: (n - 1) // 2, but at least one."""
+    """A target: as many random nodes as the cluster can lose, (n - 1) // 2, but at least one."""
 
 
 class All(Struct, frozen=True, tag_field="role", tag="all"):
-    """Every node."""
+    """A target: every node."""
 
 
 class Puller(Struct, frozen=True, tag_field="role", tag="puller"):
-    """A random node that pulls from the leader itself; if none is known, a follower."""
+    """A target: a random node that pulls from the leader itself; if none is known, a follower."""
 
 
 class Relay(Struct, frozen=True, tag_field="role", tag="relay"):
-    """A random node that others pull from and that does not lead; if there is none, a follower."""
+    """A target: a random non-leader that others pull from; if there is none, any follower."""
 
 
 class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
-    """The node at the end of the longest chain of pulls from the leader; ties break at random."""
+    """A target: the last node of the longest chain of pulls from the leader; ties are random."""
 
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd

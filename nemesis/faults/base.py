@@ -28,7 +28,7 @@ class Scene:
     sources: Mapping[NodeId, NodeId] = field(default_factory=dict)
 
     def resolve(self, target: Target, among: Sequence[NodeId] = ()) -> Resolved:
-        """Return the nodes that ``target`` means now, out of ``among``, if given, or all nodes."""
+        """Return the nodes that ``target`` stands for now, chosen from ``among`` (default: all)."""
         return resolve(target, among or self.nodes, self.leader, self.rng, self.sources)
 
 

@@ -79,7 +79,7 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
         return Evidence(where if self.how == CUT else f"{said.words}: {where}")
 
     def in_words(self, shape: str) -> str:
-        """Return the shape in words, with the condition if it is not a cut."""
+        """Return the text ``shape``, followed by the links' condition unless that is a cut."""
         return (
             shape
             if self.how == CUT
@@ -88,7 +88,7 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class LeaderSide(Enum):
-    """On which side the leader is when a cluster is split.
+    """The side of a partition on which the leader is put.
 
     If both halves are equally large, the first counts as the minority.
     """

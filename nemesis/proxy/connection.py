@@ -326,7 +326,10 @@ class Connection:
         return self.forward.must_be_silent or self.backward.must_be_silent
 
     def desert(self, gate: Gate) -> None:
-        """End the connection at the target of ``gate`` without its source learning of it."""
+        """Make the connection half-open: close it at the target of ``gate``'s link only.
+
+        The source of that link is not told.
+        """
         (self.forward if gate is self.forward.gate else self.backward).desert()
 
     # --- calls -----------------------------------------------------------------------
@@ -371,7 +374,7 @@ class Connection:
         self.backward.release()
 
     def drop_held(self) -> None:
-        """Drop what is held in directions that are now cut."""
+        """Drop the buffered data of each direction whose link is now cut."""
         for pipe in (self.forward, self.backward):
             if pipe.swallows:
                 relay = self.relay
@@ -382,7 +385,7 @@ class Connection:
     # --- its end ---------------------------------------------------------------------
 
     def lose(self, end: Endpoint) -> None:
-        """Close ``end``, which is gone (reset, refused), and tell the other side if possible."""
+        """Close the endpoint ``end`` after a reset or refusal; tell the other side if possible."""
         end.abort()
         outgoing, incoming = (
             (self.forward, self.backward) if end is self._near else (self.backward, self.forward)
@@ -394,7 +397,7 @@ class Connection:
             self._end()
 
     def close_if_done(self) -> None:
-        """Close both sides if both have heard that the other closed."""
+        """Close both sockets once each side has been told that the other closed."""
         if self.forward.closing_delivered and self.backward.closing_delivered:
             self._near.close()
             self._far.close()

@@ -72,7 +72,8 @@ class Headers:
 class Data:
     """A piece of a stream's data; ``end`` says whether it ends the stream.
 
-    Once it is sent, ``credit`` lets the peer that it came from send the same number of bytes again.
+    ``credit`` is the flow-control window of the peer that the data came from. Once the data is sent
+    on, that window grows again by the same number of bytes.
     """
 
     data: bytes
@@ -91,7 +92,7 @@ Item: TypeAlias = Headers | Data | Reset
 
 
 class Inflow:
-    """The bytes that a peer may send on one stream.
+    """The flow-control window that we grant a peer on one stream.
 
     Small grants are collected until they are worth a frame.
     """
@@ -283,7 +284,7 @@ class Hop:
             raise RelayError(f"{type(error).__name__}: {error}") from error
 
     def settings(self, frame: SettingsFrame) -> Mapping[int, int]:
-        """Obey and acknowledge a peer's settings.  Return those that the other hop must hear."""
+        """Apply and acknowledge a peer's settings; return those to pass on to the other peer."""
         first = frame.settings.get(SettingsFrame.INITIAL_WINDOW_SIZE)
         if first is not None:
             change, self.initial_window = first - self.initial_window, first
@@ -297,7 +298,7 @@ class Hop:
         }
 
     def widened(self, frame: WindowUpdateFrame) -> None:
-        """Enlarge a window, as the peer allows, and send the queued items."""
+        """Handle a WINDOW_UPDATE frame: enlarge the send window, and send what was waiting."""
         size = frame.window_increment
         if frame.stream_id:
             if (flow := self.flows.get(frame.stream_id)) is not None:

@@ -1,4 +1,4 @@
-"""gRPC's messages within a stream, and calls within messages."""
+"""Split a gRPC stream into messages, and a message into the calls that it carries."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class InnerCall(NamedTuple):
 
 
 class Multiplexed(Protocol):
-    """How a system puts many calls into the messages of one stream.
+    """The interface to a system's format for packing many calls into the messages of one stream.
 
     Every reply has the number of its request.  Numbers from ``COPY`` on are free for the relay.
     """

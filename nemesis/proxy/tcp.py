@@ -75,17 +75,17 @@ class Proxy:
         return sum(c.forward.held_bytes + c.backward.held_bytes for c in self._connections)
 
     def drop_held(self) -> None:
-        """Drop the data that wait to pass a gate, because its link was just cut."""
+        """Drop the buffered data of all connections, in each direction whose link is cut."""
         for connection in self._each():
             connection.drop_held()
 
     def desert(self, gate: Gate) -> None:
-        """Close the target's end of all connections of ``gate``; the source is not told."""
+        """Make all connections half-open: close them at the target of ``gate``'s link only."""
         for connection in self._each():
             connection.desert(gate)
 
     def thin_out(self) -> None:
-        """Break the newest connections, beyond the number that the target accepts."""
+        """Break the newest connections that exceed the link's limit, ``connections_max``."""
         if self.forward.connections_max is not None:
             for connection in tuple(self._connections)[self.forward.connections_max :]:
                 if not connection.must_be_silent:
@@ -153,7 +153,7 @@ class Proxy:
         connection.abort()
 
     def admit(self, accepted: socket.socket) -> None:
-        """Pass on a connection that was accepted for the target, as the links allow."""
+        """Connect the socket ``accepted`` to the target, or refuse it if the link is full."""
         forward, backward = self.forward, self.backward
         forward.counts.connections_opened += 1
         most = forward.connections_max
