@@ -95,7 +95,7 @@ class Host:
         self._run()
 
     def receive(self, *messages: Message) -> None:
-        """Handle messages together. Before ``start`` and after ``finish`` they are lost."""
+        """Handle ``messages`` as one batch. Drop them before ``start`` and after ``finish``."""
         if self._node is None or self._on_finished is not None:
             return
         now = self._clock.now()

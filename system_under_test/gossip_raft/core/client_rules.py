@@ -35,7 +35,10 @@ class ClientRules:
         return held < held_max
 
     def has_room_for_bytes(self, held: int, more: int, held_max: int) -> bool:
-        """Return whether a queue may take ``more``; an empty one takes any single request."""
+        """Return whether a queue that holds ``held`` bytes may take ``more`` bytes.
+
+        An empty queue takes a request of any size.
+        """
         return held == 0 or held + more <= held_max
 
     def is_too_large(self, size: int, size_max: int) -> bool:
@@ -48,14 +51,18 @@ class ClientRules:
     # --- clients ---------------------------------------------------------------
 
     def is_repeat(self, sequence: int, newest: int) -> bool:
-        """Return whether a request is a repeat; a client's sequence numbers only grow (Ongaro 2014,
+        """Return whether the request numbered ``sequence`` is a repeat.
+
+        ``newest`` is the highest number seen from its client, whose numbers only grow (Ongaro 2014,
         6.3).
         """
         return sequence <= newest
 
     def awaited(self, position: Position) -> Position:
-        """Return the key under which a client waits for the entry at ``position``: the exact
-        position, term included."""
+        """Return the key under which a waiting client is stored: its entry's term and index.
+
+        The index alone would also match another leader's entry.
+        """
         return position
 
     def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
@@ -91,7 +98,7 @@ class ClientRules:
         return value
 
     def changes_of_refused(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
-        """Return what remains of a refused transaction: nothing, as transactions are atomic."""
+        """Return the changes that a refused transaction keeps: none, as transactions are atomic."""
         del changes
         return {}
 
@@ -108,7 +115,10 @@ class ClientRules:
         return consistency is Consistency.LEASE
 
     def lease_is_judged_at(self, now: Nanos, ticked: Nanos) -> Nanos:
-        """Return the time at which to judge a lease: now, since the last tick may be long past."""
+        """Return the time against which a lease's expiry is checked.
+
+        That is ``now``, not the time of the last tick (``ticked``), which may be long past.
+        """
         del ticked
         return now
 

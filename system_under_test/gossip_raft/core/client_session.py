@@ -139,9 +139,9 @@ class SessionTimeouts:
 
 
 class Retries(Enum):
-    """The policy on which requests a client retries.
+    """Which requests a client sends again.
 
-    Either way a refused request goes to the next node, because it was not executed.
+    Under both policies a refused request goes to the next node, because it was not executed.
     """
 
     NONE = "none"
@@ -154,10 +154,10 @@ class Retries(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientPolicy:
-    """The behavior of a client.
+    """How a client retries, and which node it asks first.
 
-    ``roams``: each operation begins at another node, in turn. ``follows``: each begins at the node
-    that answered the previous operation, normally the leader.
+    If it ``roams``, each operation begins at the next node in turn. If it ``follows``, each begins
+    at the node that answered the previous operation, normally the leader.
     """
 
     retries: Retries = Retries.EXACTLY_ONCE

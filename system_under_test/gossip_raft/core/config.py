@@ -35,7 +35,7 @@ class Heartbeats(Enum):
 
 
 class Shape(Enum):
-    """The topology of pulling: from any node, or from the leader alone (for comparison)."""
+    """Where nodes may pull from: any node (``CHAINED``), or only the leader (``STAR``)."""
 
     CHAINED = "chained"
     STAR = "star"

@@ -58,7 +58,7 @@ class GossipRecord(Struct, frozen=True):
 
 
 class Digest(Struct, frozen=True, order=True):
-    """The version of ``node``'s record that somebody has, and the latest sign of life.
+    """A summary of a gossip record: its version, and the latest sign of life of its ``node``.
 
     ``beat`` counts how often ``node`` has sent messages in this incarnation. A greater beat proves
     that it is alive even if its record has not changed.
@@ -74,7 +74,7 @@ class Digest(Struct, frozen=True, order=True):
 
 
 class Heartbeat(Struct, frozen=True):
-    """HeartbeatRPC. Its content is the envelope; the answer confirms the link.
+    """HeartbeatRPC: carries gossip in its envelope (``Message``); the reply shows the link works.
 
     ``probe`` names a node of which the sender has no news. The receiver asks that node, and sends
     the asker a heartbeat if it answers (SWIM, DSN 2002, 3.1).
@@ -185,7 +185,7 @@ class SnapshotChunk(Struct, frozen=True, kw_only=True):
 
 
 class UpdatePosition(Struct, frozen=True):
-    """UpdatePositionRPC. The positions are the gossip records in the envelope."""
+    """UpdatePositionRPC: reports log positions, as gossip records in its envelope (``Message``)."""
 
 
 class UpdatePositionReply(Struct, frozen=True):
@@ -297,7 +297,7 @@ class Values(Struct, frozen=True):
 
 
 class LogEntries(Struct, frozen=True):
-    """The raw entries that are still kept; ``compacted`` counts those before them."""
+    """The answer to ``ReadLog``: the raw entries still kept; ``compacted`` counts older ones."""
 
     entries: tuple[Entry, ...]
     applied: LogIndex

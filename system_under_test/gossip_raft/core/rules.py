@@ -95,8 +95,7 @@ class Rules(ClientRules):
         )
 
     def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
-        """Return the vote that binds us in this term: the one we gave, whoever leads by now
-        (Raft 5.2)."""
+        """Return the vote that binds us in this term: ours, even if another leads (Raft 5.2)."""
         del leader
         return vote
 
@@ -124,13 +123,14 @@ class Rules(ClientRules):
         return False
 
     def may_have_promised(self, incarnation: Incarnation) -> bool:
-        """Return whether an earlier life may have made a promise; promises are not on disk."""
+        """Return whether we may have made a lease promise before a restart; none is on disk."""
         return incarnation > 1
 
     def is_bound(self, request: RequestVote, now: Nanos, promised_until: Nanos) -> bool:
-        """Return whether a promise forbids us to vote now.
+        """Return whether our lease promise to the leader forbids us to vote now.
 
-        A leader may base its lease on that promise, unless it gave up the lease itself.
+        The promise does not bind us in a transfer of leadership, since the leader has then given up
+        its lease.
         """
         return now < promised_until and not request.transfer
 
@@ -231,10 +231,10 @@ class Rules(ClientRules):
         )
 
     def is_asked_directly(self, silent: Nanos, election_timeout: Nanos) -> bool:
-        """Return whether the leader sends a heartbeat to a voter that was ``silent`` this long.
+        """Return whether the leader must send an extra heartbeat to a silent voter.
 
-        It does after half a timeout: gossip meets peers in a random order, and may miss one for a
-        whole timeout (PROTOCOL D6, D9).
+        ``silent`` is how long the voter has been silent. Half a timeout is enough: gossip meets
+        peers in a random order, and may miss one for a whole timeout (PROTOCOL D6, D9).
         """
         return 2 * silent >= election_timeout
 
@@ -256,7 +256,7 @@ class Rules(ClientRules):
         return False
 
     def suspects(self, silent: Nanos, patience: Nanos) -> bool:
-        """Return whether a node was ``silent`` for too long.
+        """Return whether to suspect a node of which there was no news for ``silent`` nanoseconds.
 
         As long as a node lives, there is news of it, if only through others (PROTOCOL D9).
         """
@@ -333,15 +333,15 @@ class Rules(ClientRules):
         return source.last >= own_last
 
     def pull_patience(self, usual: Nanos | None, least: Nanos, most: Nanos) -> Nanos:
-        """Return how long to wait for an answer that the source has no reason to hold back.
+        """Return how long to wait before repeating a pull that should be answered at once.
 
-        ``usual`` is a time that hardly any such answer exceeded so far; a later one is probably
-        lost (RFC 6298). The result is between ``least`` and ``most``.
+        ``usual`` is a time that hardly any such answer has exceeded so far, so a later answer is
+        probably lost (RFC 6298). The result is between ``least`` and ``most``.
         """
         return most if usual is None else min(max(usual, least), most)
 
     def has_room_for_child(self, others: int, children_max: int | None) -> bool:
-        """Return whether a node with ``others`` children may get one more (PROTOCOL D3)."""
+        """Return whether a node that has ``others`` pullers may get one more (PROTOCOL D3)."""
         return children_max is None or others < children_max
 
     def may_chain_at(self, depth: int, depth_max: int | None) -> bool:
@@ -387,7 +387,7 @@ class Rules(ClientRules):
         return asked == held
 
     def batch_limits(self, entries_max: int, bytes_max: int) -> tuple[int, int]:
-        """Return how many entries and bytes one answer may have: messages have a limit, too."""
+        """Return the most entries and bytes in one answer to a pull: the configured limits."""
         return entries_max, bytes_max
 
     def entries_taken(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
@@ -443,8 +443,7 @@ class Rules(ClientRules):
         return entry.term == term
 
     def commit_from_source(self, commit: LogIndex, last: LogIndex) -> LogIndex:
-        """Return the commit index to learn from our source: as far as our log goes, which is a
-        prefix of the source's (PROTOCOL D5)."""
+        """Return the source's commit index, capped at the end of our log (PROTOCOL D5)."""
         return min(commit, last)
 
     def advances_commit_from_gossip(self, own_last: Position, commit: Position) -> bool:
@@ -476,8 +475,10 @@ class Rules(ClientRules):
     def answers_in_snapshot(
         self, answers: Mapping[ClientId, SessionAnswer]
     ) -> Mapping[ClientId, SessionAnswer]:
-        """Return the answers that a snapshot stores: all, because a request may be repeated after
-        the snapshot (PROTOCOL rules 10 and 11).
+        """Return the clients' answers that a snapshot stores.
+
+        It stores all of them, because a request may be repeated after the snapshot (PROTOCOL rules
+        10 and 11).
         """
         return answers
 
@@ -525,8 +526,11 @@ class Rules(ClientRules):
     # --- membership ------------------------------------------------------------
 
     def membership_at_start(self, newest: Membership, committed: Membership) -> Membership:
-        """Return the membership in force when a node starts: the newest in its log
-        (Ongaro 2014, 4.1). ``committed`` is that of the commit point on disk, which may be old."""
+        """Return the membership in force when a node starts (Ongaro 2014, 4.1).
+
+        That is the ``newest`` in its log, not the one at the commit point on disk (``committed``),
+        which may be old.
+        """
         del committed
         return newest
 
@@ -564,7 +568,7 @@ class Rules(ClientRules):
         return seen <= term or (not leader_is_recent and said_last > own_last)
 
     def change_is_over(self, since: LogIndex, commit: LogIndex) -> bool:
-        """Return whether the latest change is committed.
+        """Return whether the latest membership change, at index ``since``, is committed.
 
         There is only one change at a time (Ongaro 2014, 4.1).
         """
@@ -580,9 +584,9 @@ class Rules(ClientRules):
         return took <= election_timeout
 
     def may_take_over(self, record: GossipRecord | None, last: Position, term: Term) -> bool:
-        """Return whether a node may be asked to lead.
+        """Return whether leadership may be handed to the node that wrote ``record``.
 
-        Only a node that holds everything that the leader holds may (Ongaro 2014, 3.10).
+        The node must be in the leader's term and hold the leader's whole log (Ongaro 2014, 3.10).
         """
         return (
             record is not None

@@ -78,7 +78,7 @@ class Outbox:
         return RequestId(self._next)
 
     def begin(self, incarnation: Incarnation) -> None:
-        """Number requests from the first number of ``incarnation`` on."""
+        """Restart the numbering of requests in the range that belongs to ``incarnation``."""
         # An answer to a request of an earlier incarnation must not match a current request.
         self._next = incarnation * REQUESTS_PER_INCARNATION + 1
 
@@ -355,15 +355,20 @@ class NodeState:
     # --- recovery ----------------------------------------------------------------
 
     def supersede(self, incarnation: Incarnation) -> None:
-        """Take an incarnation above ``incarnation``, which an earlier life of this node had
-        (PROTOCOL D8.6)."""
+        """Raise our incarnation above ``incarnation`` (PROTOCOL D8.6).
+
+        A peer has shown that this node had that incarnation before it lost its disk.
+        """
         assert self.recovering
         self.incarnation = Incarnation(incarnation + 1)
         self.outbox.begin(self.incarnation)
         self.is_unsaved = True
 
     def recovered(self) -> None:
-        """Let this node vote and count again, but not vote in terms in which it may have voted."""
+        """End the recovery from a lost disk: the node counts towards quorums again.
+
+        It votes only in later terms, because it may have forgotten a vote up to the current one.
+        """
         self.recovering = False
         self.abstains = self.term
         self.is_unsaved = True

@@ -207,7 +207,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Compacted:
-    """The number of raw commands that are no longer kept; their entries end at ``index``."""
+    """How many raw commands are no longer kept, and the log index of the last one dropped."""
 
     index: LogIndex
     commands: int

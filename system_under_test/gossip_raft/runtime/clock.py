@@ -12,7 +12,7 @@ from hearsay.system_under_test.wrong_clock import WrongClock
 
 
 def seconds_since_1970() -> int:
-    """Return the wall clock's time, for numbers that must be greater than all earlier ones."""
+    """Return the wall-clock time in whole seconds; a rebuilt node uses it as its incarnation."""
     return int(time.time())
 
 
@@ -22,7 +22,7 @@ def monotonic_now() -> Nanos:
 
 
 async def pause(duration: Nanos) -> None:
-    """Wait for ``duration``."""
+    """Wait for ``duration`` nanoseconds."""
     clock, over = MonotonicClock(), asyncio.Event()
     clock.wake_at(Nanos(clock.now() + duration), over.set)
     try:

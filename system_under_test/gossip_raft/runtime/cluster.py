@@ -93,7 +93,7 @@ class NodeSpec:
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The data that a node reports when it is ready."""
+    """The address, process ID and incarnation that a node reports when it is ready."""
 
     address: str
     pid: int
@@ -102,7 +102,7 @@ class Started:
 
 
 class NodeProcess:
-    """One node of ``cluster``, which is restarted on its data. At most one process of it runs."""
+    """Starts, stops and restarts the process of one node; restarts keep the node's data."""
 
     def __init__(self, cluster: str, spec: NodeSpec, on_death: Callable[[Death], None]) -> None:
         self.spec: Final = spec
@@ -285,7 +285,10 @@ class NodeProcess:
 
 
 class ClusterProcesses:
-    """All nodes of a cluster. ``on_death`` hears of each node that ends without being asked to."""
+    """The processes of all nodes of a cluster.
+
+    ``on_death`` is called for each node that ends without being asked to.
+    """
 
     def __init__(
         self, cluster: str, specs: Iterable[NodeSpec], on_death: Callable[[Death], None]
@@ -293,7 +296,7 @@ class ClusterProcesses:
         self.nodes: Final = {spec.id: NodeProcess(cluster, spec, on_death) for spec in specs}
 
     async def start_all(self, *, rebuild: bool = False) -> dict[NodeId, Started]:
-        """Start all nodes at once. Their data may be lost or damaged if ``rebuild`` is set.
+        """Start all nodes at once; ``rebuild`` lets them start with lost or damaged data.
 
         Raises:
             ProcessFailed: One of them did not start; then none is left running.

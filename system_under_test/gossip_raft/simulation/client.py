@@ -36,7 +36,7 @@ SEND_MARGIN: Final = Nanos(20_000_000)
 
 
 class SimulatedClient:
-    """A logical client on the world's own clock, which runs one operation at a time.
+    """A simulated client, which runs one operation at a time; its clock is never faulty.
 
     A connection to a node that is down is refused, and one to a node that goes down breaks. The
     session hears of both, as over gRPC.
@@ -102,7 +102,10 @@ class SimulatedClient:
         self._obey(self._session.undelivered(request, self._scheduler.now))
 
     def connection_broke(self, node: NodeId) -> bool:
-        """Tell the session that ``node`` went down; return whether it had unanswered requests."""
+        """Tell the session that ``node`` went down.
+
+        Return whether any requests to that node were still unanswered.
+        """
         if node not in self._open.values():
             return False
         self.unknown(self.open_at(node))

@@ -11,7 +11,7 @@ from hearsay.system_under_test.wrong_clock import WrongClock
 
 
 class SimulatedClock:
-    """A clock that goes wrong on request, compared with the world's time."""
+    """The clock of one simulated machine; faults can make it deviate from the true virtual time."""
 
     __slots__ = ("_scheduler", "_wrong", "on_change")
 
@@ -25,7 +25,7 @@ class SimulatedClock:
         return self._wrong.show(self._scheduler.now)
 
     def world_time(self, time: int) -> int:
-        """Return the first instant of the world at which this clock shows ``time`` or more."""
+        """Return the earliest true virtual time at which this clock shows ``time`` or more."""
         return self._wrong.true_time(time, self._scheduler.now)
 
     def impose(self, condition: ClockCondition) -> None:
@@ -53,7 +53,7 @@ class SimulatedClock:
 
 
 class Wake:
-    """The next wake-up of one life of a node, by its machine's clock."""
+    """A timer that wakes a node when its own, possibly wrong, clock shows a given time."""
 
     __slots__ = ("_clock", "_local", "_timer", "_wake")
 

@@ -81,7 +81,7 @@ class ClockOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorldOptions:
-    """Everything that a simulated world is made of, besides its seed.
+    """The settings of a simulated cluster: its nodes, network, disks and clocks.
 
     ``node`` has the fields of ``NodeConfig`` that differ from its defaults. ``rare`` is the
     probability, for each message and start, of an unusual event such as a long delay or a crash
@@ -179,7 +179,7 @@ class SimulatedCluster:
         self.network.forget(name)
 
     def redraw(self) -> None:
-        """Give every node's random generator a new seed from the stream "nodes"."""
+        """Give every node's random generator a new seed, drawn from the cluster's generator."""
         for life in self.lives.values():
             life.rng.seed(self._rng.getrandbits(64))
 

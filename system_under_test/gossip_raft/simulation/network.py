@@ -39,7 +39,10 @@ from hearsay.system_under_test.names import MS, NodeId
 
 
 class Bounce(Protocol):
-    """Called for a request that did not arrive; ``certainly``: its sender can be sure of that."""
+    """A callback for a request that was not delivered.
+
+    ``certainly`` says whether the sender can be sure that the request was not executed.
+    """
 
     def __call__(self, request: Message, *, certainly: bool) -> None: ...
 
@@ -345,7 +348,7 @@ class SimulatedNetwork:
         return evidence_of(condition, imposed.before, self._counted(wanted))
 
     def heal(self) -> str:
-        """Undo every ``impose``. Return what happened since the last time."""
+        """Lift all conditions; return, in words, what happened on links since the last ``heal``."""
         self._imposed.clear()
         for flap in list(self._flaps):
             self._stop(flap)
@@ -363,7 +366,7 @@ class SimulatedNetwork:
                 route.impairment.admitted.pop(client, None)
 
     def late_ns(self, link: Link) -> int:
-        """Return how much later than usual the end of a connection on ``link`` is heard."""
+        """Return the extra nanoseconds that the close of a connection takes to cross ``link``."""
         route = self._routes[link.source][link.target]
         late = 0 if route.impairment is None else route.impairment.slow_close_ns
         route.did["late ends"] += late > 0

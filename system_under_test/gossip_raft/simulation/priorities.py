@@ -42,13 +42,16 @@ class PriorityOptions:
 
 
 class Delayed(Protocol):
-    """A link. ``base`` is the least time that each message takes, in nanoseconds."""
+    """A link that can be delayed; each message takes at least ``base`` nanoseconds."""
 
     base: int
 
 
 class Priorities:
-    """The changing delays of ``ranked``, groups of links that share a priority."""
+    """Delays links by random priorities that change over time: the lower, the slower.
+
+    ``ranked`` lists the groups of links that share a priority.
+    """
 
     def __init__(
         self,

@@ -38,7 +38,7 @@ class Scheduler:
 
     @property
     def events(self) -> int:
-        """Return the number of events so far."""
+        """Return how many events have been executed so far."""
         return self._planned - len(self._heap)
 
     def at(self, time: int, act: Act, argument: Any = None) -> None:

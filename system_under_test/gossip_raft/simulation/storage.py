@@ -189,13 +189,13 @@ class SimulatedDisk:
     # --- what ends a life ------------------------------------------------------------------
 
     def process_killed(self) -> None:
-        """End a life by a kill: some or all of the write under way may be in the page cache."""
+        """Simulate a kill: the write under way survives whole, in part or not at all."""
         self._end(self._options.survives)
 
     def power_lost(self, *, torn: bool = False) -> None:
-        """End a life by a power loss: the write under way is lost.
+        """Simulate a power loss: the write under way is lost.
 
-        A part of it may be there afterwards, and surely is if ``torn``.
+        A part of that write may be on disk afterwards, and surely is if ``torn``.
         """
         if torn and self._writing is not None:
             self._is_torn = True
@@ -247,7 +247,7 @@ class SimulatedDisk:
         self._is_lost = not unnoticed
 
     def tear(self) -> None:
-        """Leave a part of a write at the end, as a kill may."""
+        """Make the log end in an incomplete record, as a kill during a write may."""
         self._is_torn = True
 
     def impose(self, condition: DiskCondition) -> None:

@@ -70,7 +70,10 @@ class Gossip:
     # --- in --------------------------------------------------------------------
 
     def has_room_for(self, stranger: NodeId) -> bool:
-        """Return whether there is room for ``stranger``; at the limit, evict silent strangers."""
+        """Return whether we can keep track of ``stranger``, a node that is not a member.
+
+        At the limit, other non-members that have gone silent are forgotten to make room.
+        """
         strangers = [node for node in self._heard if node not in self.peers]
         if stranger in strangers or self._state.rules.has_room(len(strangers), STRANGERS_MAX):
             return True
@@ -162,7 +165,10 @@ class Gossip:
     # --- out -------------------------------------------------------------------
 
     def tick(self, silent: tuple[NodeId, ...]) -> None:
-        """Send the heartbeats that are due: to the next random peers, and to all of ``silent``."""
+        """Send the heartbeats that are due: to the next random peers, and to all of ``silent``.
+
+        ``silent`` are the voters that a leader has not heard from for a while.
+        """
         state = self._state
         if state.now < self.wake_at:
             return
@@ -295,10 +301,10 @@ class Gossip:
 
     @property
     def reachable(self) -> tuple[NodeId, ...]:
-        """Return the peers that we heard lately.
+        """Return the peers that we heard from recently.
 
-        That is within an election timeout, or within twice the time that it takes to send every
-        peer a heartbeat, if that is longer.
+        Recently means within an election timeout or, if that is longer, within twice the time that
+        it takes to send every peer a heartbeat.
         """
         state, config = self._state, self._state.config
         rounds = 2 * -(-len(state.peers) // config.fanout)

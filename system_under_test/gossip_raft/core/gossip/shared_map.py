@@ -1,4 +1,4 @@
-"""Keep track of what others have of our gossip map, so that only the rest is sent (PROTOCOL D9)."""
+"""Track which gossip records each peer has, so that only the others are sent (PROTOCOL D9)."""
 
 from __future__ import annotations
 
@@ -77,13 +77,14 @@ class SharedMap:
         return tuple(news)
 
     def sent(self, peer: NodeId, request: RequestId, records: tuple[GossipRecord, ...]) -> None:
-        """Note that ``request`` brings ``records`` to ``peer``, if it arrives."""
+        """Remember that ``request`` carries ``records``; ``peer`` has them once it answers."""
         self._sent[peer] = request, records
 
     def answer_to(self, peer: NodeId, digest: tuple[Digest, ...]) -> tuple[Digest, ...]:
-        """Return the part of our ``digest`` that answers a heartbeat of ``peer``.
+        """Return the items of our ``digest`` to send in the reply to a heartbeat of ``peer``.
 
-        That is everything newer than what ``peer`` has, and always the digest of its own record.
+        These are the items that are newer than the peer's, and always the one about the peer
+        itself.
         """
         told = self._told.pop(peer, NOTHING)
         news = []

@@ -36,7 +36,7 @@ class Suspicion:
         return state.rules.suspects(silent, Nanos(patience))
 
     def note(self, node: NodeId) -> None:
-        """Note that there is news of ``node``."""
+        """Note a sign of life of ``node``, which clears any suspicion of it."""
         self._news[node] = self._state.now
         if self._probed and self._probed.pop(node, None) is not None:
             self.unreachable = tuple(n for n in self.unreachable if n != node)
@@ -46,7 +46,10 @@ class Suspicion:
         self._news.pop(node, None)
 
     def tick(self) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
-        """Inspect all members. Return whom to probe now, each with the peers to ask for help."""
+        """Update which peers are unreachable, and return the probes to send now.
+
+        Each probe is a pair: the suspected node, and the peers that are asked to probe it for us.
+        """
         state, config = self._state, self._state.config
         suspected = self.suspected
         if not suspected and not self.unreachable:

@@ -57,7 +57,10 @@ class Elections:
             self._postpone()
 
     def hear_of_leader(self, record: GossipRecord) -> None:
-        """Learn from a new record, perhaps second-hand, whether its node leads our term."""
+        """Learn from a new gossip record whether the node that wrote it leads our term.
+
+        If it does, follow it and postpone our election. The record may have come through others.
+        """
         state = self._state
         if state.leads:
             return

@@ -1,4 +1,4 @@
-"""The leader's majority: whether it holds an entry, and whether it is still in contact."""
+"""Commit the entries that a majority holds, and step down when a majority is out of contact."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Quorum:
-    """The part of a leader that counts its followers."""
+    """The part of a leader that tracks its followers' log positions and its contact with them."""
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
@@ -45,7 +45,7 @@ class Quorum:
         self.wake_at = Nanos(state.now + state.config.heartbeat_interval_ns)
 
     def to_be_asked(self) -> tuple[NodeId, ...]:
-        """Return the voters that a leader has to ask directly, to stay in contact with them."""
+        """Return the voters that have been silent for so long that the leader must contact them."""
         state = self._state
         if not state.leads:
             return ()
@@ -56,7 +56,7 @@ class Quorum:
         return tuple(v for v, s in silent if state.rules.is_asked_directly(Nanos(s), timeout))
 
     def count(self) -> None:
-        """Commit what a majority holds (PROTOCOL rules 6 and 7)."""
+        """Commit up to the last entry that a majority holds (PROTOCOL rules 6 and 7)."""
         state = self._state
         if not state.leads or state.commit == state.log.last.index:
             return

@@ -55,7 +55,7 @@ class Log:
 
     @property
     def runs(self) -> tuple[Position, ...]:
-        """Return the last position of every term in ascending order, from the base's term on."""
+        """Return the log's *runs*: the last position of each term, ascending, from the base on."""
         return tuple(self._runs)
 
     def __getitem__(self, index: LogIndex) -> Entry:
@@ -174,7 +174,9 @@ class Log:
 
 
 def common_point(own: tuple[Position, ...], source: tuple[Position, ...]) -> Position:
-    """Return the last entry that two logs share, given their runs; ``ORIGIN`` if there is none.
+    """Return the last position that two logs share, or ``ORIGIN`` if there is none.
+
+    Each log is given as its runs: the last position of each of its terms.
 
     By log matching, logs that share a term agree on that term's entries up to the shorter of the
     two runs, and on everything before.

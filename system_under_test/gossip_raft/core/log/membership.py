@@ -50,7 +50,7 @@ class Memberships:
         return next(named for since, named in reversed(self._history) if since <= index)
 
     def append(self, entry: Entry) -> bool:
-        """Follow ``entry``, now the last of the log; return whether it changed the membership."""
+        """Note that ``entry`` was appended to the log; return whether it changed the membership."""
         for command in entry.commands:
             if isinstance(command, SetMembership):
                 self._history.append((entry.index, command.membership))
@@ -70,7 +70,10 @@ class Memberships:
             del self._history[0]
 
     def restart(self, membership: Membership, base: LogIndex) -> bool:
-        """Start over with ``membership``, in force at ``base``; return whether it differs."""
+        """Replace the history by ``membership``, in force at index ``base``.
+
+        Return whether that changed the membership in force.
+        """
         before = self.in_force
         self._history = [(base, membership)]
         return membership != before

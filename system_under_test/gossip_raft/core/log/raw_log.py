@@ -25,7 +25,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """The size of the window, in raw commands and in bytes.
+    """How many raw commands, and how many bytes of them, stay readable for clients.
 
     This belongs to the state machine and cannot be configured per node: nodes with different
     windows would have different states after the same entries.

@@ -23,7 +23,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class Recovery:
-    """The progress of this node's recovery."""
+    """The part of a node that decides when it may vote and count again after losing its disk."""
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state

@@ -106,11 +106,11 @@ class Puller:
     # --- requests --------------------------------------------------------------
 
     def report(self) -> None:
-        """Note that our source must hear of new positions, ours or those of our children."""
+        """Note that new log positions, ours or our children's, must be sent to our source."""
         self._report = True
 
     def request(self) -> None:
-        """Send the requests that are due.
+        """Send the pulls and position reports that are due.
 
         This comes last before messages leave, so that requests carry the latest state.
         """
@@ -454,7 +454,7 @@ class Source:
             self._state.outbox.answer(message.source, message.request, chunk)
 
     def answer(self) -> None:
-        """Answer every pull for which there is news, or no time left."""
+        """Answer every waiting pull for which there is news, or whose deadline has come."""
         if self._snapshots.serving:
             self._snapshots.tick()
         if not self._held:

@@ -34,7 +34,10 @@ class SnapshotReceiver:
             self.position = position
 
     def is_wanted(self, source: NodeId) -> bool:
-        """Return whether to ask ``source`` for the snapshot; others may still have the entries."""
+        """Return whether ``source`` is the node whose snapshot we need.
+
+        Other nodes may still have the entries that it has compacted.
+        """
         return self._source == source
 
     def next_pull(self, bytes_max: int) -> PullSnapshot:
@@ -130,7 +133,7 @@ class SnapshotSource:
         )
 
     def tick(self) -> None:
-        """Forget the nodes that gave up."""
+        """Forget the transfers whose pullers have been silent for too long."""
         for puller, serving in tuple(self.serving.items()):
             if self._state.now >= serving.until:
                 del self.serving[puller]

@@ -205,7 +205,10 @@ class FileStorage:
         return is_small and self._sync_ns < QUICK_SYNC_MAX and not crowded
 
     def give_up_ballast(self) -> bool:
-        """Delete the ballast when other code finds the disk full. Return whether this made room."""
+        """Delete the ballast, a file that reserves disk space; return whether that made room.
+
+        Other writers, such as the trace recorder, call this when they find the disk full.
+        """
         if not self._has_ballast or self._broken:
             return False
         self._has_ballast = False

@@ -50,11 +50,11 @@ class CrashAt(Struct, frozen=True, tag_field="do", tag="crash-at"):
 
 
 class LetLive(Struct, frozen=True, tag_field="do", tag="let-live"):
-    """Cancel ``CrashAt``."""
+    """A command that cancels ``CrashAt``."""
 
 
 class Look(Struct, frozen=True, tag_field="do", tag="look"):
-    """Do nothing but answer."""
+    """A command that changes nothing, sent to get the node's ``Done`` report."""
 
 
 Command: TypeAlias = Impose | Lift | HealClock | LosePower | CrashAt | LetLive | Look

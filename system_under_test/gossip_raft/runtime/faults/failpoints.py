@@ -14,7 +14,11 @@ from hearsay.system_under_test.gossip_raft.ports import Network, Storage
 
 
 class Failpoints:
-    """Kills this process the ``count``-th time that the moment given to ``arm`` comes (SIGKILL)."""
+    """Crashes this process at a chosen point.
+
+    After ``arm(moment, count)``, the process gets SIGKILL the ``count``-th time that it reaches
+    ``moment``.
+    """
 
     def __init__(self) -> None:
         self._armed: tuple[Moment, int] | None = None

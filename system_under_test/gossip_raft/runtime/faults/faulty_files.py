@@ -55,7 +55,7 @@ class FaultyFiles(Files):
                 self._fails_next_sync &= self._holds(FailingSync)
 
     def lose_power(self, *, torn: bool) -> None:
-        """End this process, and lose what was not synced; with ``torn``, only half of it."""
+        """Drop unsynced data and kill this process; ``torn`` keeps the first half of that data."""
         with self._lock:  # Never released, so that nothing more is written.
             for file, synced in self._synced.items():
                 size = os.fstat(file).st_size

@@ -137,7 +137,7 @@ _NUMBER: Final = re.compile("[0-9]{1,18}")
 
 @dataclass(frozen=True, slots=True)
 class RawObjects:
-    """The raw objects that are still kept, in log order; ``first`` older ones are compacted."""
+    """The ``/put_all`` objects still kept, in log order; ``first`` is how many were dropped."""
 
     first: int
     texts: tuple[str, ...]

@@ -11,7 +11,7 @@ log = logging.getLogger(__name__)
 
 
 class LoggedRecorder:
-    """Implements the port ``Recorder``, and also logs changes of role and the end of a life."""
+    """Implements the port ``Recorder``, and also logs when the node changes its role or stops."""
 
     def __init__(self, recorder: Recorder) -> None:
         self._recorder = recorder

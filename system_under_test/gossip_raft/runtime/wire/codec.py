@@ -214,7 +214,7 @@ class Codec:
         )
 
     def acknowledgement(self, ack: Message) -> wire.AckEntriesReply:
-        """Return a gateway's answer to ``ack``, for which the core has no message."""
+        """Return a gateway's reply to the AckEntriesRPC ``ack``; the core has no such message."""
         return wire.AckEntriesReply(
             envelope=wire.Envelope(
                 cluster=self.cluster,

@@ -57,7 +57,7 @@ def require(holder: Wire, *fields: str) -> None:
 
 
 def require_few(message: Wire) -> None:
-    """Raise ``CodecError`` if a client asks for more work than a node may do in one go."""
+    """Raise ``CodecError`` if a client's request has more than ``OPERATIONS_MAX`` operations."""
     match message:
         case wire.PutEntriesRequest(commands=commands):
             operations = len(commands)

@@ -88,7 +88,7 @@ class _Asked:
 
 
 class Asker:
-    """The asking end of a stream, from when it is opened until it breaks."""
+    """The client's end of an ExchangeRPC stream: it sends requests and waits for their replies."""
 
     def __init__(self, stream: Any) -> None:
         """Start to read answers from ``stream``, a gRPC stream of bytes."""
@@ -185,7 +185,7 @@ class StreamContext(Protocol):
 
 
 class Answerer:
-    """The answering end of a stream, as long as the stream lasts."""
+    """The server's end of an ExchangeRPC stream: it serves requests and sends their replies."""
 
     def __init__(
         self, context: StreamContext, speaker: str, begin: Begin, reply_bytes_max: int

@@ -198,7 +198,10 @@ class Service:
             answerer.stop()
 
     def begin(self, name: str, data: bytes, said_by: str, respond: Respond) -> Call:
-        """Parse a request and serve it. gRPC itself would log a traceback for a bad message."""
+        """Parse a request for the method ``name``, start to serve it, and return its call.
+
+        Parsing is done here because gRPC itself would log a traceback for a bad message.
+        """
         method = self._methods.get(name)
         if method is None:
             call = Call(said_by, respond)

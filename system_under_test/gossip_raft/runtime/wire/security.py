@@ -111,5 +111,5 @@ def objection(identity: str, source: str, members: Collection[str]) -> str | Non
 
 
 def forged(identity: str, source: str) -> str:
-    """Say that the holder of certificate ``identity`` must not speak as ``source``."""
+    """Return the error text for a certificate ``identity`` that may not send as ``source``."""
     return f"the certificate of {identity!r} does not allow messages from {source!r}"

@@ -43,7 +43,7 @@ SELF_EVIDENT: Final = (
 
 
 class Actor:
-    """A node that writes down what it does, for people (``world.say``) and as ``trace``.
+    """A node of a directed schedule; it reports what it does to the transcript and in ``trace``.
 
     Attributes:
         disk: The content of its stable storage, which outlives every life.

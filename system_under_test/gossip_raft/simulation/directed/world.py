@@ -148,7 +148,10 @@ class DirectedWorld:
         return "\n".join(self._lines)
 
     def say(self, line: str, *, chatter: bool = False) -> None:
-        """Add ``line`` to the output, after any pending heading; ``chatter`` only if verbose."""
+        """Add ``line`` to the output, after any pending heading.
+
+        A line marked as ``chatter`` is shown only in verbose mode.
+        """
         if chatter and not self.verbose:
             return
         if self._heading:
@@ -157,7 +160,7 @@ class DirectedWorld:
         self._lines.append(line)
 
     def moment(self) -> Nanos:
-        """Return a later moment at each call, to order all that happens in this world."""
+        """Return the next value of a counter that serves as the time stamp of events."""
         self._moments += 1
         return Nanos(self._moments)
 
