@@ -176,8 +176,8 @@ def _module(place: str) -> ModuleType:
 def _imported(place: str) -> ModuleType:
     """Import the file or module ``place``; it is run only once, however often it is imported.
 
-    Imports also look in the current directory, and beside the file.  They look there last, so that
-    a file of the user's never hides a package that Hearsay needs.
+    Imports also look beside the file, and in the current directory.  They look there last, so that
+    a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
     """
     path = Path(place).resolve()
     for folder in map(str, (path.parent, Path.cwd())):
@@ -185,17 +185,26 @@ def _imported(place: str) -> ModuleType:
             sys.path.append(folder)
     if not place.endswith(".py"):
         return importlib.import_module(place)
-    known = sys.modules.get(path.stem)
+    name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"
+    known = sys.modules.get(name)
     if known is not None and getattr(known, "__file__", None) == str(path):
         return known
-    spec = importlib.util.spec_from_file_location(path.stem, path)
+    spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None
     assert spec.loader is not None
     module = importlib.util.module_from_spec(spec)
-    sys.modules[path.stem] = module  # Dataclasses look up their module there.
+    sys.modules[name] = module  # Dataclasses look up their module there.
     try:
         spec.loader.exec_module(module)
     except BaseException:
-        del sys.modules[path.stem]
+        del sys.modules[name]
         raise
     return module
+
+
+def _is_name_of(path: Path) -> bool:
+    """Return whether the stem of ``path`` is a module name that stands for no other file."""
+    if not path.stem.isidentifier() or path.stem == "__main__":
+        return False
+    spec = importlib.util.find_spec(path.stem)
+    return spec is None or Path(spec.origin or "").resolve() == path

@@ -110,3 +110,16 @@ def test_a_system_may_import_the_modules_of_its_project(
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", [one for one in sys.path if one])
     assert isinstance(load_system(where), Base)
+
+
+def test_a_file_imports_its_neighbours_and_the_driver_whose_name_it_has(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    (tmp_path / "neighbour_of_colorsys.py").write_text(f"from {__name__} import Base")
+    file = tmp_path / "colorsys.py"
+    file.write_text(
+        "from colorsys import rgb_to_hsv\nfrom neighbour_of_colorsys import Base\nsystem = Base()"
+    )
+    assert load_system(str(file)) is load_system(str(file))
+    assert hasattr(sys.modules["colorsys"], "rgb_to_hsv")
