@@ -18,6 +18,7 @@ from hearsay.harness.systems.own.keys import with_prefix
 from hearsay.harness.systems.own.user_code import Raised, UserThread, defined_at
 from hearsay.histories.call import (
     Call,
+    CompareAndSet,
     Failed,
     GenerateId,
     Indeterminate,
@@ -178,6 +179,11 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
         return outcome
     if not answers_with(call, len(outcome.values)):
         raise TypeError(f"{answer!r} is not a valid answer to {call}")
+    if isinstance(call, CompareAndSet) and isinstance(outcome.values[0], bool):
+        raise TypeError(
+            f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
+            " there, or Failed(...) if it was not replaced and you do not know it"
+        )
     for value in () if isinstance(call, GenerateId) else outcome.values:
         for scalar in value if isinstance(value, tuple) else (value,):
             is_text = isinstance(scalar, str) and scalar.isdecimal()

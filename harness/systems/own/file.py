@@ -10,7 +10,7 @@ import importlib
 import importlib.util
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path, PurePath
 from types import ModuleType
 from typing import Final
@@ -123,9 +123,16 @@ def _require_complete(system: System) -> None:
     for method, other in (("pause", "resume"), ("resume", "pause")):
         if method in written and other not in written:
             raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
-    if isinstance(system.ports, str) or not system.ports:
+    for attribute in ("ports", "files", "log_alarms", "refusals"):
+        value = getattr(system, attribute)
+        if isinstance(value, str) or not isinstance(value, Collection):
+            raise BadInput(
+                f"--system: {attribute} of {name} is {value!r}, not a tuple; a tuple of one element"
+                ' needs a comma: ("one",)'
+            )
+    if not system.ports:
         raise BadInput(f"--system: ports of {name} is {system.ports!r}, not a tuple of names")
-    if isinstance(system.files, str) or any(map(_is_outside, system.files)):
+    if any(map(_is_outside, system.files)):
         raise BadInput(
             f"--system: files of {name} is {system.files!r}, not a tuple of globs such as"
             ' "data/*.log", relative to the node\'s directory'

@@ -190,6 +190,8 @@ class OwnSystem(Proxied, Damaged):
 
     async def leader(self) -> NodeId | None:
         named = await self.theirs.leader(self._direct)
+        if named and named not in self.nodes:
+            self.theirs.blame(f"leader() returned {named!r}; the nodes are {', '.join(self.nodes)}")
         return NodeId(named) if named in self.nodes else None
 
     # --- processes -------------------------------------------------------------

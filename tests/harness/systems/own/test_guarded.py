@@ -25,6 +25,7 @@ from hearsay.harness.systems.own.interface.system import Client, System
 from hearsay.harness.systems.own.user_code import UserCodeFailed
 from hearsay.histories.call import (
     Call,
+    CompareAndSet,
     Failed,
     GenerateId,
     Indeterminate,
@@ -223,6 +224,12 @@ async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
         assert isinstance(outcome, Indeterminate)
         assert said in outcome.reason
         assert said in str(system.wrong)
+
+
+async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success() -> None:
+    async with guarded(Theirs(call=lambda: Ok((True,)))) as system:
+        await GuardedClient(system, NODE).call(CompareAndSet("x", 1, 2))
+        assert "return the value that was there" in str(system.wrong)
 
 
 async def test_an_identifier_may_be_any_text() -> None:

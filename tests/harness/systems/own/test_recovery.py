@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -60,3 +61,13 @@ async def test_a_node_that_never_recovers_does_not_stop_the_run(
         recovering.refusals_left = 1_000_000
         await system.start(node)
         assert recovering.refusals_left > 0
+
+
+async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
+    class Misled(Recovering):
+        def leader(self, nodes: Sequence[Node]) -> str:
+            return nodes[0].address_of("n0")
+
+    async with ForeignSystem(Misled(), 1, tmp_path, random.Random(1)) as system:
+        assert await system.leader() is None
+        assert "the nodes are n0" in str(system.theirs.wrong)
