@@ -64,6 +64,8 @@ class ChildProcess:
         self.name: Final = name
         self._command = (sys.executable, "-P", "-m", module, *arguments)
         self._log = log
+        self._logged_before = 0
+        """The size of the log at the latest start, in bytes."""
         self._on_death = on_death
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -108,6 +110,7 @@ class ChildProcess:
         await self._ended()
         paths = (str(_ROOT), os.environ.get("PYTHONPATH", ""))
         with self._log.open("ab") as log:
+            self._logged_before = log.tell()
             process = await asyncio.create_subprocess_exec(
                 *self._command,
                 *more,
@@ -275,8 +278,8 @@ class ChildProcess:
     def _last_log_lines(self) -> tuple[str, ...]:
         if not self._log.exists():
             return ()
-        lines = self._log.read_text(encoding="utf-8", errors="replace").splitlines()
-        return tuple(lines[-_LOG_LINES:])
+        logged = self._log.read_bytes()[self._logged_before :]
+        return tuple(logged.decode(errors="replace").splitlines()[-_LOG_LINES:])
 
 
 def describe(status: int) -> str:

@@ -8,7 +8,7 @@ import os
 import pwd
 import random
 import shutil
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
@@ -114,6 +114,7 @@ class OwnSystem(Proxied, Damaged):
         self._leader: NodeId | None = None
         self._watching: list[asyncio.Task[None]] = []
         self._is_set_up = False
+        self._early_death: Death | None = None
         self._ports = {
             node: {service: ReservedPort() for service in self._services} for node in self.nodes
         }
@@ -220,10 +221,15 @@ class OwnSystem(Proxied, Damaged):
         while await self._unconnected(node) is None:
             if over():
                 at = self._members[node].node
+                must = (
+                    "System.kill must end the node"
+                    if overrides(self.theirs.system, "kill")
+                    else "System.command must run the node itself, and not ask a service or a"
+                    " container to start it"
+                )
                 raise ProcessFailed(
-                    f"{node} has ended, but something still listens on {at.host}:{at.port()};"
-                    " System.command must run the node itself, and not ask a service or a container"
-                    " to start it"
+                    f"{node} was killed, but something still listens on {at.host}:{at.port()};"
+                    f" {must}"
                 )
             await pause(POLL_INTERVAL_S)
 
@@ -268,9 +274,21 @@ class OwnSystem(Proxied, Damaged):
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
             if self.on_death is not None and not self._lacks_room(node):
                 self.on_death(node, f"did not start again: {problem}", tuple(lines))
-            if member.process is not None:
-                problem = f"{problem}; see {self._directory / node / OUTPUT}"
-            raise ProcessFailed("\n".join((problem, *lines))) from failure
+            raise self._failure(node, problem, lines) from failure
+
+    def _failure(self, node: str, problem: str, lines: Sequence[str]) -> ProcessFailed:
+        """Return the error for a node that did not start; ``lines`` are the last of its log."""
+        if any("already in use" in line for line in lines):
+            problem += " (a node must listen on node.port(), and set SO_REUSEADDR)"
+        if (log := self._directory / node / OUTPUT).exists():
+            problem += f"; see {log}"
+        return ProcessFailed("\n".join((problem, *lines)))
+
+    def _require_no_early_death(self) -> None:
+        """Raise ``ProcessFailed`` if a node opened its port, and died before the run began."""
+        if (death := self._early_death) is not None:
+            problem = f"{death.name} {describe(death.status)} before the run began"
+            raise self._failure(death.name, problem, death.last_log_lines)
 
     async def _launch(self, node: NodeId) -> None:
         member = self._members[node]
@@ -321,6 +339,7 @@ class OwnSystem(Proxied, Damaged):
                 problem = await self._obstacle()
             except UserCodeFailed as error:
                 problem = untold = str(error)
+            self._require_no_early_death()
             self._report_alarms()
             if problem is None:
                 return True, "every node serves", ()
@@ -336,6 +355,7 @@ class OwnSystem(Proxied, Damaged):
         """Wait until ``node`` has no ``obstacle``; raise ``NotReady`` after ``seconds``."""
         over = deadline_after(seconds)
         while (problem := await obstacle(node)) is not None:
+            self._require_no_early_death()
             self.theirs.check()
             if over():
                 log = self._directory / node / OUTPUT
@@ -467,7 +487,11 @@ class OwnSystem(Proxied, Damaged):
 
     def _died(self, death: Death) -> None:
         self._ended(NodeId(death.name))
-        if not self._has_refused(death) and self.on_death is not None:
+        if self._has_refused(death):
+            return
+        if self.on_death is None:
+            self._early_death = self._early_death or death
+        else:
             damaged = " (its files are damaged)" * self._files[NodeId(death.name)].damaged
             self.on_death(death.name, describe(death.status) + damaged, death.last_log_lines)
 
@@ -526,10 +550,13 @@ class ClockedOwnSystem(OwnSystem):
         try:
             await super().start(*nodes)
         except ProcessFailed as failure:
-            if CLASH not in str(failure):
-                raise
-            why = "the program does not start with it, because it clashes with jemalloc"
-            raise UnsupportedFault(f"{problem.format(' and '.join(nodes))}: {why}") from failure
+            if CLASH in str(failure):
+                why = "the program does not start with it, because it clashes with jemalloc"
+                raise UnsupportedFault(f"{problem.format(' and '.join(nodes))}: {why}") from failure
+            if isinstance(failure.__cause__, NotReady) and not self._is_set_up:
+                hint = "some programs hang with libfaketime, so try a run without faults of clocks"
+                raise ProcessFailed(f"{failure}\n{hint}") from failure
+            raise
         await self._require_library(nodes, "libfaketime", problem)
 
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:

@@ -12,6 +12,7 @@ import pytest
 from hearsay import Client, Node, System
 from hearsay.harness.systems.own import processes
 from hearsay.harness.systems.own.processes import OwnSystem
+from hearsay.system_under_test.processes.errors import ProcessFailed
 
 pytestmark = pytest.mark.live
 
@@ -68,6 +69,39 @@ async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
         def leader(self, nodes: Sequence[Node]) -> str:
             return nodes[0].address_of("n0")
 
-    async with ForeignSystem(Misled(), 1, tmp_path, random.Random(1)) as system:
+    async with OwnSystem(Misled(), 1, tmp_path, random.Random(1)) as system:
         assert await system.leader() is None
         assert "the nodes are n0" in str(system.theirs.wrong)
+
+
+class Scripted(Recovering):
+    """A server that runs ``script``, and never becomes ready."""
+
+    def __init__(self, script: str) -> None:
+        self.script, self.refusals_left = script, 1_000_000
+
+    def command(self, node: Node) -> list[str]:
+        (node.directory / "server.log").write_text("a line of an earlier process\n")
+        return [sys.executable, "-c", self.script, str(node.port())]
+
+
+@pytest.mark.parametrize(
+    ("script", "said"),
+    [
+        (
+            LISTENS.replace("while True", "for _ in range(3)") + "sys.exit('no tables')",
+            r"(?s)n0 ended with exit code 1 before the run began; see .*no tables",
+        ),
+        (
+            "import socket, sys; socket.socket().bind(('127.0.0.1', int(sys.argv[1])))",
+            "and set SO_REUSEADDR",
+        ),
+    ],
+    ids=["dies", "cannot bind"],
+)
+async def test_a_node_that_ends_before_the_run_says_why(
+    tmp_path: Path, script: str, said: str
+) -> None:
+    with pytest.raises(ProcessFailed, match=said) as failed:
+        await OwnSystem(Scripted(script), 1, tmp_path, random.Random(1)).__aenter__()
+    assert "earlier process" not in str(failed.value)
