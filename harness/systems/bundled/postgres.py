@@ -10,7 +10,6 @@ With reads=replica each node executes the transactions that only read.  Replicas
 primary, so their answers may be stale.
 """
 
-import logging
 from collections.abc import Sequence
 from typing import Any, Literal
 
@@ -28,8 +27,6 @@ from hearsay import (
     find_program,
     in_steps,
 )
-
-logging.getLogger("psycopg").setLevel(logging.ERROR)  # It warns whenever a fault ends a call.
 
 PROMISES = {
     "read-committed": "read-committed",

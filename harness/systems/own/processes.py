@@ -9,6 +9,7 @@ import pwd
 import random
 import shutil
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
@@ -28,7 +29,7 @@ from hearsay.harness.systems.own.interface.node import LOOPBACK, Node
 from hearsay.harness.systems.own.interface.system import System, overrides
 from hearsay.harness.systems.own.log_alarms import LogWatch
 from hearsay.harness.systems.own.member import Member
-from hearsay.harness.systems.own.user_code import UserCodeFailed
+from hearsay.harness.systems.own.user_code import UserCodeFailed, logging_to
 from hearsay.harness.wall_clock import deadline_after, pause
 from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
@@ -113,6 +114,7 @@ class OwnSystem(Proxied, Damaged):
         self._serving: set[str] = set()
         self._leader: NodeId | None = None
         self._watching: list[asyncio.Task[None]] = []
+        self._logging = ExitStack()
         self._is_set_up = False
         self._early_death: Death | None = None
         self._ports = {
@@ -132,6 +134,7 @@ class OwnSystem(Proxied, Damaged):
 
     async def __aenter__(self) -> Self:
         try:
+            self._logging.enter_context(logging_to(self._directory / "drivers.log"))
             self.theirs.open()
             await all_of(map(self._describe, self.nodes))
             await self.start(*self.nodes)
@@ -155,6 +158,7 @@ class OwnSystem(Proxied, Damaged):
             await self.theirs.teardown(self._direct)
         await asyncio.gather(*(member.terminate() for member in self._members.values()))
         await self.theirs.close()
+        self._logging.close()
         self._proxies.close()
         self._release_ports()
 

@@ -8,13 +8,14 @@ the process.
 from __future__ import annotations
 
 import asyncio
+import logging
 import queue
 import sys
 import sysconfig
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import CodeType
 from typing import Final, Generic, TypeVar
@@ -237,6 +238,29 @@ async def _end_all() -> None:
         task.cancel()
     if tasks:
         await asyncio.wait(tasks, timeout=ENDING_MAX_S)
+
+
+@contextmanager
+def logging_to(file: Path) -> Iterator[None]:
+    """Write what drivers log to ``file`` instead of the console, unless logging is configured.
+
+    Some drivers warn of every broken connection, so their lines would bury those of the run.
+    """
+    console, handler = logging.lastResort, logging.FileHandler(file, encoding="utf-8", delay=True)
+
+    def is_theirs(record: logging.LogRecord) -> bool:
+        if record.name == "asyncio" and console is not None:  # It may report a bug of the harness.
+            console.handle(record)
+        return record.name != "asyncio"
+
+    handler.addFilter(is_theirs)
+    handler.setFormatter(logging.Formatter("%(asctime)s %(name)s: %(message)s"))
+    logging.lastResort = handler
+    try:
+        yield
+    finally:
+        logging.lastResort = console
+        handler.close()
 
 
 def blocked_at(thread: threading.Thread) -> str | None:

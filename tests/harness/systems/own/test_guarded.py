@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -411,3 +412,15 @@ async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: 
         assert client.asked == "n0"
         await client.call(Read("x"))
         assert client.asked == shown
+
+
+def test_warnings_of_drivers_stay_off_the_console(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    driver, loop = logging.Logger("driver"), logging.Logger("asyncio")  # They have no handlers.
+    with user_code.logging_to(tmp_path / "drivers.log"):
+        driver.warning("connection dropped")
+        loop.error("a task failed")
+    driver.warning("afterwards")
+    assert (tmp_path / "drivers.log").read_text().endswith(" driver: connection dropped\n")
+    assert capsys.readouterr().err == "a task failed\nafterwards\n"
