@@ -87,7 +87,7 @@ class NamedFiles:
             return self._nothing()
         path = max(found, key=lambda path: path.stat().st_mtime_ns)
         name, size = path.relative_to(self._directory), path.stat().st_size
-        if size - content_size(path) >= AHEAD_MIN:
+        if _is_preallocated(path):
             ahead = "its space is allocated ahead, so the end of its content is unknown"
             return Evidence(f"left {name} as it was: {ahead}", effect=False)
         with path.open("r+b") as file:
@@ -109,10 +109,12 @@ class NamedFiles:
             return Evidence(
                 f"lost nothing, because nobody knows what was synced: {why}", effect=False
             )
+        if not (found := self.found()):
+            return self._nothing()
         lost, has_grown = [], False
-        for path in self.found():
+        for path in found:
             size, known = path.stat().st_size, synced.get(inode_of(path), frozenset())
-            has_grown |= len(known) > 1
+            has_grown |= len(known) > 1 and not _is_preallocated(path)
             kept = max(known, default=0)
             if size > kept:
                 kept += rng.randrange(1, size - kept) if torn and size - kept > 1 else 0
@@ -123,7 +125,8 @@ class NamedFiles:
             return Evidence(f"lost {', '.join(lost)}, which had not been synced", effect=True)
         if has_grown:
             return Evidence("lost nothing, because all was synced", effect=True)
-        return Evidence("lost nothing, because no file in System.files has grown", effect=False)
+        why = "no file in System.files has grown, except by space that was allocated ahead"
+        return Evidence(f"lost nothing, because {why}", effect=False)
 
     def mend(self) -> bool:
         """Flip all bits back; return ``False`` if the node has changed one of the bytes since."""
@@ -163,6 +166,11 @@ def _size(path: Path) -> int:
     except FileNotFoundError:
         return 0
     return known.st_size if stat.S_ISREG(known.st_mode) else 0
+
+
+def _is_preallocated(path: Path) -> bool:
+    """Return whether ``path`` ends in unused space, so that its size hides what was written."""
+    return _size(path) - content_size(path) >= AHEAD_MIN
 
 
 def content_size(path: Path) -> int:

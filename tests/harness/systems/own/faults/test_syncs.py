@@ -93,6 +93,18 @@ def test_files_of_one_size_prove_nothing(library: Path, tmp_path: Path) -> None:
     assert "no file in System.files has grown" in did.words
 
 
+def test_a_log_that_grew_by_preallocation_proves_nothing(library: Path, tmp_path: Path) -> None:
+    log, syncs = tmp_path / "a.log", SyncLog(library, tmp_path / "syncs")
+    for content in (b"header", b"header" + bytes(10_000)):
+        log.write_bytes(content)
+        syncs.add([log])
+    log.write_bytes(b"header, never synced".ljust(10_006, b"\0"))
+    did = NamedFiles(tmp_path, ("*.log",)).lose_unsynced(syncs, random.Random(1), torn=False)
+    assert did.effect is False
+    mistyped = NamedFiles(tmp_path, ("*.lgo",)).lose_unsynced(syncs, random.Random(1), torn=False)
+    assert "that matches '*.lgo'" in mistyped.words
+
+
 def test_a_missing_compiler_is_told(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", "")
     with pytest.raises(BadInput, match="apt install gcc"):
