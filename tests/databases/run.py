@@ -155,7 +155,8 @@ class Result:
 
 def attempt(trial: Trial, seed: int = 1) -> Result:
     """Run ``trial`` until it shows what it must, or until all attempts are used up."""
-    with tempfile.TemporaryDirectory() as store:
+    # The name is longer than the path of a Unix socket may be, as users' paths can be.
+    with tempfile.TemporaryDirectory(prefix="long-" * 20) as store:
         Path(store).chmod(0o755)  # If we are root, other users run the databases.
         arguments = (*shlex.split(trial.arguments), "--seed", str(seed), "--store", store)
         done = subprocess.run(

@@ -86,7 +86,8 @@ class MariaDB(System):
         node.run(install, "--no-defaults", f"--datadir={data}", "--skip-test-db")
         return [
             *(find_program("mariadbd", package="mariadb-server"), "--no-defaults"),
-            *(f"--datadir={data}", f"--socket={data}/socket", f"--init-file={schema}"),
+            *(f"--datadir={data}", f"--init-file={schema}"),
+            "--socket=socket",  # Relative to the data: a whole path may be too long for a socket.
             *(f"--port={node.port()}", "--bind-address=127.0.0.1", "--skip-name-resolve"),
             *("--innodb-lock-wait-timeout=1", f"--transaction-isolation={self.isolation.upper()}"),
         ]

@@ -144,7 +144,7 @@ class RedisWithSentinel(System):
 
 
 def write(file: Path, *lines: str) -> None:
-    file.write_text("\n".join(("bind 127.0.0.1", f"dir {file.parent}", *lines, "")))
+    file.write_text("\n".join(("bind 127.0.0.1", *lines, "")))
 
 
 system = RedisWithSentinel()

@@ -28,8 +28,14 @@ def build_library(directory: Path) -> Path:
     """Compile the library into ``directory``, and return its path.
 
     Raises:
-        BadInput: There is no C compiler, or it fails.
+        BadInput: There is no C compiler, it fails, or the library cannot be preloaded from there.
     """
+    library = directory.resolve() / LIBRARY
+    if {" ", ":"} & set(str(library)):  # LD_PRELOAD splits at these, and has no escape for them.
+        raise BadInput(
+            "--store: faults of disks preload a library, whose path may contain no space or colon,"
+            f" but it is {library}; choose another directory, such as /tmp/runs"
+        )
     compiler = shutil.which("cc")
     if compiler is None:
         raise BadInput(
@@ -37,7 +43,6 @@ def build_library(directory: Path) -> Path:
             " that needs a C compiler (apt install gcc libc6-dev)"
         )
     directory.mkdir(parents=True, exist_ok=True)
-    library = directory.resolve() / LIBRARY
     sources = map(str, SOURCES)
     command = (compiler, "-shared", "-fPIC", "-O1", "-o", str(library), *sources, "-ldl")
     done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603

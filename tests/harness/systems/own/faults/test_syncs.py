@@ -109,3 +109,8 @@ def test_a_missing_compiler_is_told(monkeypatch: pytest.MonkeyPatch, tmp_path: P
     monkeypatch.setenv("PATH", "")
     with pytest.raises(BadInput, match="apt install gcc"):
         build_library(tmp_path)
+
+
+def test_a_path_that_cannot_be_preloaded_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(BadInput, match="no space or colon"):
+        build_library(tmp_path / "My Projects")
