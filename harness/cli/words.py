@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from string import digits
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.checker.anomalies import headline_of, rule_broken_by
@@ -222,4 +223,6 @@ def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
     if len(line) <= width_max:
         return line
     end = min(55, width_max // 2)
-    return f"{line[: width_max - end - len(' ... ')]} ... {line[-end:]}"
+    # A part of a number would look like another number.
+    first = line[: width_max - end - len(" ... ")].rstrip(digits)
+    return f"{first.rstrip()} ... {line[-end:].lstrip(digits).lstrip(', ')}"

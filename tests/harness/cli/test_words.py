@@ -117,3 +117,9 @@ def test_long_lines_are_shortened_in_the_middle() -> None:
     assert len(line) == 240
     assert line.startswith("    begin--")
     assert line.endswith("--end")
+
+
+def test_no_number_is_cut_in_two() -> None:
+    found = Invalid((anomaly("lost", details=(str([1234567] * 100),)),))
+    line = list(explanation_lines({"b": found}, HISTORY))[-1]
+    assert {word.strip("[],") for word in line.split()} == {"1234567", "..."}
