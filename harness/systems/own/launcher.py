@@ -38,7 +38,8 @@ SWEEPS_MAX: Final = 100
 MARK: Final = "HEARSAY_NODE"
 """The environment variable by which the guard recognizes the processes of a node.
 
-They inherit it from the program.
+They inherit it from the program.  PostgreSQL's processes overwrite their environment, so the
+program's standard input, an empty file in memory, has the same mark as its name.
 """
 
 
@@ -59,6 +60,7 @@ def main() -> None:
         environment[MARK] = f"{options.parent}.{program}"
         _leave_guard(program, options.parent, options.listens)
         adopt_orphans()  # Only now, so that the guard does not become the program's child.
+        os.dup2(os.memfd_create(f"{MARK}={environment[MARK]}"), 0)
         os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
         os.chdir(options.directory)
         if options.user is not None:
@@ -150,7 +152,7 @@ def _sweep(session: int, mark: bytes) -> set[int]:
 
 
 def _family(session: int, mark: bytes) -> Iterator[int]:
-    """Yield the IDs of living processes in ``session`` or with ``mark`` in their environment."""
+    """Yield the IDs of living processes in ``session`` or with ``mark`` (see ``MARK``)."""
     for entry in Path("/proc").iterdir():
         if not entry.name.isdigit():
             continue
@@ -163,11 +165,15 @@ def _family(session: int, mark: bytes) -> Iterator[int]:
 
 
 def _has_mark(entry: Path, mark: bytes) -> bool:
+    def is_marked(process: Path) -> bool:
+        if mark in (process / "environ").read_bytes().split(b"\0"):
+            return True
+        return bytes((process / "fd" / "0").readlink()) == b"/memfd:%s (deleted)" % mark
+
     try:
-        variables = read_as_owner(entry, lambda process: (process / "environ").read_bytes())
+        return read_as_owner(entry, is_marked)
     except PermissionError:
         return False
-    return mark in variables.split(b"\0")
 
 
 def _kill(pid: int) -> None:

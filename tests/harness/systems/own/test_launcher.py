@@ -31,6 +31,12 @@ for own_session in (False, True):
             os.setsid()
         time.sleep(1e6)
 """
+HIDES_A_CHILD = """
+import subprocess, sys
+child = ["-c", "import time; time.sleep(1e6)", sys.argv[2]]
+subprocess.Popen([sys.executable, *child], env={}, start_new_session=True)
+"""
+"""PostgreSQL's children, too, have sessions of their own, and overwrite their environment."""
 LISTENS = """
 import socket, sys
 server = socket.socket()
@@ -99,6 +105,13 @@ async def test_a_node_that_does_not_start_is_told_and_leaves_nothing(
             pass
     failed.match(f"(?s){said}")
     assert "n0/server.log" in str(failed.value)
+    assert list(survivors(mark)) == []
+
+
+async def test_a_child_without_session_and_environment_ends_with_its_node(tmp_path: Path) -> None:
+    system, mark = run_of(HIDES_A_CHILD, tmp_path)
+    with pytest.raises(ProcessFailed, match="what it had started was killed"):
+        await system.__aenter__()
     assert list(survivors(mark)) == []
 
 
