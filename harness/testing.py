@@ -25,6 +25,7 @@ from hearsay.harness.run.resolve import read_options
 from hearsay.harness.run.store import RunStore
 from hearsay.harness.run.verdict_file import sentence
 from hearsay.harness.simulated.run import simulate
+from hearsay.harness.systems.own.file import with_defaults
 from hearsay.harness.systems.own.interface.system import System
 from hearsay.harness.wall_clock import deadline_after
 from hearsay.histories.cluster.event import Opened
@@ -82,13 +83,14 @@ class LiveRuns:
         typed = {"time": TIME_S, **self.defaults, **options}
         system = typed.pop("system", None)
         place = None if system is None else _place_of(system, self.module)
-        given = read_options({**typed, "system": place})
+        loaded = system if isinstance(system, System) else None
+        given = read_options(with_defaults({**typed, "system": place}, loaded))
         config = live_options(given.pop("seed", SEED), given)
         judged = judged_live(
             RunStore(self.scratch),
             config,
             check_seconds=CHECK_SECONDS,
-            system=system if isinstance(system, System) else None,
+            system=loaded,
         )
         if not isinstance(judged.verdict, Valid) and judged.run is not None:
             judged = replace(judged, run=RunStore(self.store).adopt(judged.run))

@@ -38,6 +38,7 @@ from hearsay.harness.limits import LIMITS, not_a_bug, seeds_of
 from hearsay.harness.run.options import OPTIONS, GivenOptions, RunOption
 from hearsay.harness.run.resolve import read_options
 from hearsay.harness.run.toml_file import TomlFile
+from hearsay.harness.systems.own.file import with_defaults
 from hearsay.histories.misfit import Field
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
@@ -168,7 +169,8 @@ def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
 def combinations(matrix: Matrix) -> list[GivenOptions]:
     """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
     lists = {name: values for _, name, values in _lists(matrix)}
-    return [read_options(dict(zip(lists, one, strict=True))) for one in product(*lists.values())]
+    typed = (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
+    return [read_options(with_defaults(one) if matrix.world == "live" else one) for one in typed]
 
 
 def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:

@@ -197,9 +197,10 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
 
 
 def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
-    default, described = option.default if live else None, option.help
-    if isinstance(default, tuple):  # The default must be distinguishable from a typed value.
-        default, described = None, f"{described}  [{option.typed(default)}]"
+    # Typer does not learn the default, so that a typed value can be told from it.
+    described = option.help
+    if live and option.default:
+        described += f"  [default: {option.typed(option.default)}]"
     kind = bool if option.type is bool else option.typed_as | None
     shown = typer.Option(
         f"--{option.name}",
@@ -210,6 +211,6 @@ def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
     return inspect.Parameter(
         option.identifier,
         inspect.Parameter.KEYWORD_ONLY,
-        default=default or None,
+        default=None,
         annotation=Annotated[kind, shown],
     )

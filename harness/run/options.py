@@ -203,6 +203,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         """Return the command that repeats this plan, without options that have their default."""
         chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
         given = {option.field: value for option, value in chosen if value != option.default}
+        if self.system is not None:  # A system may have other defaults than Hearsay.
+            given |= {"workload": self.workload, "nodes": self.nodes}
         return shlex.join(("hearsay", "run", *as_arguments(given)))
 
 

@@ -96,7 +96,8 @@ class StatusLine:
                     f"{kind} {', '.join(nodes)} ({detail})" if detail else self._faults[fault],
                 )
             case FaultEnded(fault=fault, evidence=evidence):
-                self._say(event.time, f"{self._faults.pop(fault, 'fault')} ended: {evidence}")
+                ended = f"{self._faults.pop(fault, 'fault')} ended"
+                self._say(event.time, f"{ended}: {evidence}" if evidence else ended)
             case NodeDied(node=node, status=status):
                 self._say(event.time, f"{node} died by itself: {status}", style="red")
             case LogAlarm(node=node, line=line):

@@ -29,7 +29,7 @@ from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.resolve import read_options
 from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.systems.own.file import prepare
+from hearsay.harness.systems.own.file import prepare, with_defaults
 from hearsay.harness.wall_clock import RunClock, deadline_after, fresh_seed
 from hearsay.nemesis.schedule import Schedule
 from hearsay.system_under_test.processes import tree
@@ -63,7 +63,7 @@ def make_runs(
     console = Terminal(stderr=as_json)
     if typed.get("bug") == "list":
         return list_bugs(console)
-    given = read_options(typed)
+    given = read_options(with_defaults(typed))
     first = live_options(given.pop("seed", fresh_seed()), given)
     explorer = live_explorer(explore, first)
     codes: list[ExitCode] = []

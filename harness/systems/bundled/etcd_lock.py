@@ -39,6 +39,7 @@ class Client(etcd.Client):
 
 
 class EtcdLock(etcd.Etcd):
+    default_workload = "set-full"
     lease: int = 2
     fenced: bool = False
 

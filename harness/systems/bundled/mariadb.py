@@ -1,6 +1,6 @@
 """MariaDB: one node, whose repeatable read loses updates.
 
-    hearsay run --system mariadb --nodes 1 --workload mini --faults none
+    hearsay run --system mariadb --faults none
 
 Workloads with reads, writes and transactions.  The default is repeatable
 read, as in MariaDB itself.  It is judged as snapshot isolation, which is what repeatable read means
@@ -71,6 +71,7 @@ class MariaDB(System):
     user = "mysql"  # It refuses to run as root.
     refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
     files = ("data/ib_logfile0",)
+    default_workload, default_nodes = "mini", 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "repeatable-read"
 
     @property

@@ -1,6 +1,6 @@
 """PostgreSQL: one node, or a primary with replicas; it keeps what each isolation level promises.
 
-    hearsay run --system postgres --nodes 1 --workload append --faults kill
+    hearsay run --system postgres --faults kill
 
 The first of several nodes is the primary, and the others follow it.  Workloads with reads, writes
 and transactions.  Repeatable read is snapshot isolation here, so it allows write skew:
@@ -90,6 +90,7 @@ class Postgres(System):
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
     files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)
+    default_workload, default_nodes = "append", 1
     isolation: Literal["read-committed", "repeatable-read", "serializable"] = "serializable"
     reads: Literal["primary", "replica"] = "primary"
 

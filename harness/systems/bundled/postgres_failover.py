@@ -1,6 +1,6 @@
 """PostgreSQL whose replica takes over as soon as it cannot reach the primary for a second.
 
-    hearsay run --system postgres_failover --nodes 2 --workload append --faults partition
+    hearsay run --system postgres_failover --faults partition
 
 The primary may live on and confirm transactions that the replica never gets: they are lost.  With
 synchronous=yes every commit waits for the replica, and nothing is lost.  There is one
@@ -28,6 +28,7 @@ def answers(address: str) -> bool:
 
 
 class PostgresWithFailover(postgres.Postgres):
+    default_nodes = 2
     synchronous: bool = False
     has_failed_over = False
 

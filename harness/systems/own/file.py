@@ -13,7 +13,7 @@ import sys
 from collections.abc import Collection, Mapping
 from pathlib import Path, PurePath
 from types import ModuleType
-from typing import Final
+from typing import Any, Final
 
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import with_promise
@@ -65,6 +65,18 @@ def prepare(
     _require_complete(system)
     _require_means(system, config, schedule)
     return system, with_promise(config, system.promises)
+
+
+def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
+    """Return the ``typed`` options of a run, completed by the defaults of the system they name.
+
+    ``given`` is that system, if it is loaded already.  Raises what ``load_system`` raises.
+    """
+    chosen = {name: value for name, value in typed.items() if value is not None}
+    if chosen.get("system", "none") == "none":
+        return chosen
+    system = given or load_system(chosen["system"])
+    return {"workload": system.default_workload, "nodes": system.default_nodes, **chosen}
 
 
 def load_system(where: str) -> System:

@@ -94,6 +94,8 @@ class System(abc.ABC):
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
         messages_are_lines: Whether nodes send each other lines, each of which is a message.  Then
             ``--faults weather`` can lose, repeat and delay single messages.
+        default_workload, default_nodes: What a run uses unless it names ``--workload`` or
+            ``--nodes``; ``None`` stands for Hearsay's own default.
     """
 
     ports: Sequence[str] = ("client",)
@@ -102,6 +104,8 @@ class System(abc.ABC):
     refusals: Sequence[Refusal] = ()
     files: Sequence[str] = ()
     messages_are_lines: bool = False
+    default_workload: str | None = None
+    default_nodes: int | None = None
 
     @property
     def promises(self) -> str:

@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 
 from hearsay import Client, Node, System
-from hearsay.harness.driver.planning import plan_faults
+from hearsay.harness.driver.planning import live_options, plan_faults
 from hearsay.harness.errors import BadInput
 from hearsay.harness.run.options import RunOptions
-from hearsay.harness.systems.own.file import load_system, prepare
+from hearsay.harness.run.resolve import read_options
+from hearsay.harness.systems.own.file import load_system, prepare, with_defaults
 
 
 class Base(System):
@@ -126,3 +127,19 @@ def test_a_file_imports_its_neighbours_and_the_driver_whose_name_it_has(
     )
     assert load_system(str(file)) is load_system(str(file))
     assert hasattr(sys.modules["colorsys"], "rgb_to_hsv")
+
+
+@pytest.mark.parametrize(
+    ("typed", "workload", "nodes"),
+    [
+        ({"nodes": None}, "mini", 1),
+        ({"nodes": 3, "workloads": "register"}, "register", 3),
+        ({"system": "etcd"}, "register", 3),
+    ],
+)
+def test_a_system_gives_the_defaults_of_its_runs(
+    typed: dict[str, Any], workload: str, nodes: int
+) -> None:
+    config = live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
+    assert (config.workload, config.nodes) == (workload, nodes)
+    assert f"--workload {workload} --system {config.system} --nodes {nodes}" in config.command()
