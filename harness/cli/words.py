@@ -129,20 +129,20 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
     """Yield all violations, the first of each kind in full, and what is inconclusive.
 
-    If there is neither, yield what each checker has judged.  A lone checker's verdict is not
-    repeated, because the overall verdict printed above says the same.
+    If there is neither, yield what each checker has judged.  Nothing is repeated that the overall
+    verdict, which is printed above, says already.
     """
     yield from _invalid_lines(verdicts, history)
-    is_valid = isinstance(combine(verdicts.values()), Valid)
+    whole = combine(verdicts.values())
     for name, verdict in verdicts.items():
         match verdict:
             case Valid(note=note):
-                if is_valid and len(verdicts) > 1:
+                if isinstance(whole, Valid) and len(verdicts) > 1:
                     yield f"  {name}: {note}"
             case Invalid(note=note):
                 if note:
                     yield f"{name}: {note}"
-            case Inconclusive() if len(verdicts) == 1:
+            case Inconclusive() if verdict == whole:
                 continue
             case Inconclusive(cause=cause, detail=detail):
                 yield f"{name}: inconclusive, {cause.value}: {detail}"

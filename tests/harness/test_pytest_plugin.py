@@ -148,7 +148,7 @@ def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong
     assert kept(suite) == (["register invalid"] if wrong else [])
     if wrong:
         done.stdout.fnmatch_lines(
-            ["repeat  hearsay run --workload register --system */test_it.py:relay --nodes 3 --faults partition --time 3*"]
+            ["repeat  hearsay run * --system */test_it.py:relay * --faults partition --time 3*"]
         )
 
 

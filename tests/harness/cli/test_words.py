@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
 from hearsay.harness.cli.words import explanation_lines, failure_lines, fault_lines
 from hearsay.histories.cluster.event import Opened
 from hearsay.histories.notation import parse_history
@@ -123,3 +123,8 @@ def test_no_number_is_cut_in_two() -> None:
     found = Invalid((anomaly("lost", details=(str([1234567] * 100),)),))
     line = list(explanation_lines({"b": found}, HISTORY))[-1]
     assert {word.strip("[],") for word in line.split()} == {"1234567", "..."}
+
+
+def test_the_reason_of_the_overall_verdict_is_not_repeated() -> None:
+    verdicts = {name: Inconclusive(Cause.NOTHING_TO_CHECK, f"no {name}") for name in "ab"}
+    assert list(explanation_lines(verdicts, HISTORY)) == ["b: inconclusive, nothing to check: no b"]
