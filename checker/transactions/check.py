@@ -74,6 +74,7 @@ class Judgement:
         inferred: The dependencies between its transactions.
         words: Describes its transactions.
         findings: The anomalies, with a few examples of each kind.
+        kinds: The names of these anomalies, and of those for which no example was worked out.
         ruled_out: The models that do not allow them, weakest first.
         strongest: The strongest models still possible.
         undecided: Kinds of anomalies whose search was given up.
@@ -85,6 +86,7 @@ class Judgement:
     inferred: Inferred
     words: Words
     findings: tuple[Finding, ...]
+    kinds: tuple[str, ...]
     ruled_out: tuple[str, ...]
     strongest: tuple[str, ...]
     undecided: tuple[str, ...]
@@ -169,7 +171,9 @@ def judge(
 
     with suppress(TimeoutError):
         if (found := ambiguity.search(holds, {})) is not None:
-            return _judged(ambiguity.resolved(found), kind, models, budget, assumed)
+            # Another choice of writers may satisfy the stronger models that this one breaks.
+            guessed = _judged(ambiguity.resolved(found), kind, models, budget, assumed)
+            return replace(guessed, kinds=judgement.kinds, ruled_out=judgement.ruled_out)
         always = frozenset.intersection(*(frozenset(ruled_out) for ruled_out, _ in broken))
         if kind.lists:  # The search assumed that all reads of a list agree on its order.
             always &= frozenset(ruled_out_by(["incompatible-order"]))
@@ -243,12 +247,18 @@ def _judged(
             findings.append(no_order(model, inferred, words, infer, budget, lists=kind.lists))
         else:
             findings.append(Finding(kind=DEMANDS[model].anomaly, txns=(), sentence=""))
-    ruled_out = ruled_out_by(finding.kind for finding in findings)
+    # A cycle is evidence enough, but a weaker model than it rules out may have no order either.
+    kinds = [finding.kind for finding in findings]
+    for model, demand in DEMANDS.items():
+        if answers.get(model) is Solution.NO_ORDER and model not in ruled_out_by(kinds):
+            kinds.append(demand.anomaly)
+    ruled_out = ruled_out_by(kinds)
     unsure = [model for model, answer in answers.items() if answer is not Solution.ORDER]
     return Judgement(
         inferred=inferred,
         words=words,
         findings=tuple(findings),
+        kinds=tuple(dict.fromkeys(kinds)),
         ruled_out=ruled_out,
         strongest=strongest_without((*ruled_out, *unsure)),
         undecided=cycles.undecided,
@@ -350,9 +360,9 @@ def _observed(columns: TxnColumns) -> Observations:
 def _summary(judgement: Judgement) -> str:
     if not judgement.ruled_out:
         return ""
-    kinds = dict.fromkeys(finding.kind for finding in judgement.findings)
+    weakest = levels_broken(weakest_of(judgement.ruled_out))
     return (
-        f"the history breaks {levels_broken(weakest_of(judgement.ruled_out))} ({_listed(kinds)}); "
+        f"the history breaks {weakest} ({_listed(judgement.kinds)}); "
         f"it may still satisfy {_listed(judgement.strongest) or 'none'}"
     )
 

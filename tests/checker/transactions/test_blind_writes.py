@@ -181,3 +181,21 @@ def test_a_read_after_an_own_append_adds_to_the_causal_past() -> None:
         1: read y -> nil                              [20, 30]"""
     (found,) = broken(text, "strong-session-causal-cerone", "append").anomalies
     assert found.evidence == (0, 1, 2)
+
+
+def test_the_note_names_a_weaker_model_than_the_cycle_rules_out() -> None:
+    verdict = broken(FORGOTTEN, "strong-session-serializable")
+    assert [found.kind for found in verdict.anomalies] == ["G-single-process"]
+    assert verdict.note.startswith("the history breaks causal, strong-session-read-atomic and")
+
+
+def test_the_note_does_not_blame_what_only_a_guessed_writer_breaks() -> None:
+    # The read may have seen the first write, but the second one ended closer to it.
+    history = parse_history("""
+        0: write x 1       [0, 1]
+        1: read x -> 1     [10, 11]
+        2: write x 1       [12, 13]""")
+    assert isinstance(check(history, workload="wr", models=["strict-serializable"]), Valid)
+    verdict = check(history, workload="wr", models=["serializable"])
+    assert isinstance(verdict, Valid)
+    assert "breaks" not in verdict.note
