@@ -6,10 +6,13 @@ saw is a write that was overwritten unseen.
 
 Example: "a" is written, then "b" and "c" are appended at the same time, and later reads answer
 "ab" and "ac". Both appends replaced "a", but only one of them can have done so.
+
+If a text can be composed in several ways, only stale reads are found; the rest is left to a search.
 """
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -28,6 +31,7 @@ _AMBIGUOUS: Final = Undecided(reason="a text that was read can be composed in mo
 _FOREIGN: Final = Undecided(reason="the history has an operation that a text does not support")
 _NOBODY: Final = "no writes and appends produce the text that was read"
 _APART: Final = "a text that was appended once follows two different texts"
+_STALE: Final = "the read lacks a change that had ended before, and no later write explains it"
 
 _TWICE: Final = -1
 """Used in place of a row number for a text that is empty, or was written or appended twice."""
@@ -42,6 +46,14 @@ class _Made(NamedTuple):
     row: int
     before: str | None
     reader: int
+
+
+class _Calls(NamedTuple):
+    """Per row: the kind of its call, its outcome, and the number of the text given or answered."""
+
+    kind: list[int]
+    outcome: list[int]
+    said: list[int]
 
 
 def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
@@ -63,9 +75,14 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     as_register = {name: np.full(rows.row.size, NO_VALUE, dtype=np.int64) for name in names}
     as_register["f"][:] = FUNCTIONS.index("read")
     special: dict[int, Answer[Clash]] = {}
-    keys = [_Key(rows, key, first) for key in range(rows.keys)]
+    kind = rows.kinds("read", "write", "append")
+    said = np.where(kind == _READ, rows.result, rows.argument)
+    calls_by_row = _Calls(kind.tolist(), rows.outcome.tolist(), said.tolist())
+    keys = [_Key(rows, calls_by_row, key, first) for key in range(rows.keys)]
     for key, calls in enumerate(keys):
         problem = calls.problem()
+        if problem is _AMBIGUOUS:
+            problem = calls.stale_read(rows) or problem
         if problem is not None:
             special[key] = problem
             continue
@@ -84,11 +101,10 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 class _Key:
     """The operations on one key, and what its reads reveal about them."""
 
-    def __init__(self, rows: Rows, key: int, initial: str) -> None:
+    def __init__(self, rows: Rows, calls: _Calls, key: int, initial: str) -> None:
         self._initial = initial
-        self._kind, self._outcome = rows.kinds("read", "write", "append"), rows.outcome
-        self._rows = [row for row in range(*rows.span(key)) if rows.outcome[row] != FAILED]
-        said = np.where(self._kind == _READ, rows.result, rows.argument)
+        self._kind, self._outcome, said = calls
+        self._rows = [row for row in range(*rows.span(key)) if self._outcome[row] != FAILED]
         values = {row: rows.values[said[row]] for row in self._rows if said[row] >= 0}
         self._text = {row: "" if value is None else value for row, value in values.items()}
         self._makers: tuple[dict[Value, int], ...] = ({}, {}, {})
@@ -99,6 +115,7 @@ class _Key:
         self._lengths = sorted({len(str(text)) for text in self._makers[_APPEND] if text})
         self._made: dict[str, _Made] = {}
         self._place: dict[int, str] = {}
+        self._possible: dict[str, bool] = {}
 
     def problem(self) -> Answer[Clash] | None:
         """Return the answer if it is known without running the register algorithm, else None."""
@@ -124,8 +141,10 @@ class _Key:
         whole = text
         while text != self._initial and text not in self._made:
             writer = self._makers[_WRITE].get(text)
-            ends = [text[-size:] for size in self._lengths if size <= len(text)]
-            ends = [end for end in ends if end in self._makers[_APPEND]]
+            ends = self._ends(text)
+            if (writer is not None) + len(ends) > 1:
+                # "5,12," ends with "2," as well as with "12,", but nothing can produce "5,1".
+                ends = [end for end in ends if self._is_possible(text[: -len(end)])]
             if (writer is not None) + len(ends) > 1:
                 return _AMBIGUOUS
             row = self._makers[_APPEND][ends[0]] if ends else writer
@@ -143,6 +162,53 @@ class _Key:
                 text = text[: -len(ends[0])]
         is_written = self._initial in self._makers[_WRITE]
         return _AMBIGUOUS if text == self._initial and is_written else None
+
+    def _ends(self, text: str) -> list[str]:
+        """Return the appended texts with which ``text`` ends."""
+        ends = (text[-size:] for size in self._lengths if size <= len(text))
+        return [end for end in ends if end in self._makers[_APPEND]]
+
+    def _is_possible(self, text: str) -> bool:
+        """Return whether appends can make ``text`` out of a written text or the initial one."""
+        possible, pending = self._possible, [text]
+        while text not in possible:
+            top = pending[-1]
+            rests = [top[: -len(end)] for end in self._ends(top)]
+            if unknown := [rest for rest in rests if rest not in possible]:
+                pending += unknown
+            else:
+                is_start = top == self._initial or top in self._makers[_WRITE]
+                possible[pending.pop()] = is_start or any(possible[rest] for rest in rests)
+        return possible[text]
+
+    def stale_read(self, rows: Rows) -> Clash | None:
+        """Return a read that lacks the newest change which had ended before the read began.
+
+        Such a read is right only if its text begins with a write that may have followed the change.
+        """
+        invoked = dict(zip(self._rows, rows.invoked[self._rows].tolist(), strict=True))
+        ended = dict(zip(self._rows, rows.completed[self._rows].tolist(), strict=True))
+        writes = [row for row in self._rows if self._kind[row] == _WRITE]
+        answered = [row for row in self._rows if self._outcome[row] == OK]
+        changes = [row for row in answered if self._kind[row] != _READ]
+        changes.sort(key=ended.__getitem__, reverse=True)
+        newest = -1
+        for read in (row for row in answered if self._kind[row] == _READ):
+            while changes and ended[changes[-1]] < invoked[read]:
+                newest = max(newest, changes.pop())  # Rows are in the order of invocation.
+            text, piece = str(self._text[read]), str(self._text.get(newest, ""))
+            if piece in text:
+                continue
+            begun = bisect(writes, ended[read], key=invoked.__getitem__)
+            earlier = (writes[at] for at in reversed(range(begun)))
+            starts = (write for write in earlier if text.startswith(str(self._text[write])))
+            if all(ended[write] < invoked[newest] for write in starts):
+                made = (row for row in self._rows if self._kind[row] != _READ)
+                parts = {
+                    r for r in made if invoked[r] <= ended[read] and str(self._text[r]) in text
+                }
+                return clash_of(parts, [read, newest], _STALE)
+        return None
 
     def _behind(self, text: str) -> set[int]:
         """Return the rows of the write and appends that produced ``text``, as far as known."""

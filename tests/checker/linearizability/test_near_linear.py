@@ -186,3 +186,22 @@ def test_appends_may_produce_the_initial_text_again() -> None:
         '0: write x "a" [0, 1]\n0: append x "b" [2, 3]\n0: read x -> "ab" [4, 5]'
     )
     assert not isinstance(dispatch(history.columns(), "kv", "ab"), Clash)
+
+
+@pytest.mark.parametrize(
+    ("pieces", "read", "expected"),
+    [
+        (("2,", "12,"), "2,12,", Linearizable),
+        (("2,", "12,"), "12,2,", Clash),
+        (("2,", "12,"), "2,112,", Clash),
+        (("a", "b", "ab"), "abab", Undecided),
+        (("a", "a", "b"), "aab", Undecided),
+        (("a", "a", "b"), "aa", Clash),
+    ],
+)
+def test_a_text_is_decided_if_it_is_stale_or_has_only_one_composition(
+    pieces: tuple[str, ...], read: str, expected: type
+) -> None:
+    lines = [f'0: append x "{piece}" [{2 * n}, {2 * n + 1}]' for n, piece in enumerate(pieces)]
+    history = parse_history("\n".join([*lines, f'1: read x -> "{read}" [8, 9]']))
+    assert isinstance(dispatch(history.columns(), "kv"), expected)
