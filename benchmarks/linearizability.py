@@ -91,9 +91,12 @@ CHECKED: Final = (
 )
 """The cases of the second table."""
 RACED: Final = tuple(
-    Case(model=model, ops=2_000, clients=clients, fault=fault)
-    for model in OBJECTS
-    for clients in (5, 15, 50)
+    dataclasses.replace(case, fault=fault)
+    for case in (
+        *(Case(model=model, ops=2_000, clients=n) for model in OBJECTS for n in (5, 15, 50)),
+        Case(model="set", ops=50_000, clients=10, values=5_000),
+        Case(model="kv", ops=20_000, clients=50, values=None),
+    )
     for fault in (Fault.NOTHING, Fault.MIXED_UP)
 )
 """The cases of the third table."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,6 +13,7 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
 from hearsay.checker.linearizability.explanation.minimal import minimal_stretch
 from hearsay.checker.linearizability.search.compiled import engine
+from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import stretch
@@ -19,8 +21,9 @@ from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.search import Stuck, search
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.sets import SetModel
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
-from hearsay.histories.call import Call, Indeterminate, Ok, Read, Write
+from hearsay.histories.call import Add, Call, Contains, Indeterminate, Ok, Read, Remove, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from tests.checker.linearizability.late_reads import late_reads
@@ -311,3 +314,28 @@ def test_what_a_stretch_shows_is_bad_by_itself_and_small(histories: int) -> None
         told = explain("k0", history, found, MODEL, Budget())
         assert told.evidence == tuple(op.index for op in reduced.ops)
     assert shown > histories / 100, "else nothing of this was tested"
+
+
+@pytest.mark.parametrize("wrong", [None, 0, 37, 63])
+def test_the_elements_of_a_set_share_a_search(
+    wrong: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    steps: list[tuple[Call, Ok]] = [(Contains("x", n), Ok((n == wrong,))) for n in range(64)]
+    steps += [(Add("x", n), Ok()) for n in range(64)]
+    steps += [(Remove("x", n), Ok((True,))) for n in range(0, 64, 2)]
+    history = History.of(
+        Op(
+            index=at,
+            process=ProcessId(0),
+            call=call,
+            outcome=outcome,
+            invoked=Nanos(at),
+            completed=Nanos(at + 1),
+        )
+        for at, (call, outcome) in enumerate(steps)
+    )
+    searches = Mock(wraps=DepthFirst)
+    monkeypatch.setattr(engine, "DepthFirst", searches)
+    found = search_window(history.ops, SetModel(), Budget())
+    assert (found.op.index if isinstance(found, Stuck) else None) == wrong
+    assert searches.call_count <= (1 if wrong is None else 13)

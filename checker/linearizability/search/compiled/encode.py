@@ -21,6 +21,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
 from hearsay.checker.linearizability.search.compiled.rows import mixed
 from hearsay.checker.linearizability.search.compiled.told import told
 from hearsay.checker.models.locks import Mutex
+from hearsay.checker.models.sets import SetModel
 from hearsay.histories.call import Call, Micro, Ok, Txn, Value
 from hearsay.histories.columns import (
     FUNCTIONS,
@@ -40,6 +41,7 @@ _CODES_MAX: Final = 2**31
 """Codes above this are renumbered, as a code times the number of values must fit into 64 bits."""
 _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
+_READ: Final = FUNCTIONS.index("read")
 _BEYOND_COLUMNS: Final = FUNCTIONS.index("transfer")
 """Calls of this function and of later ones carry more data than the columns hold."""
 
@@ -111,7 +113,9 @@ def encode(
     if columns is None:
         columns = History(tuple(ops)).columns()
     rows = np.flatnonzero(columns.outcome != _FAILED)
-    kind, first = _kinds(columns, rows, ops, model)
+    apart = apart and type(model) is SetModel and not (columns.f[rows] == _READ).any()
+    # It makes no difference who holds a mutex, nor which element is judged by itself.
+    kind, first = _kinds(columns, rows, ops, by_argument=not apart and type(model) is not Mutex)
     examples = _taken(ops, rows[first])
     answered = [(op.call, answer_of(op)) for op in examples]
     observes = [model.observes_only(*each) for each in answered]
@@ -156,7 +160,7 @@ def encode(
             asks=_asked(examples, columns),
             values=bound,
             steps=None if known is None else known.steps,
-            part=None if known is None else known.part,
+            part=columns.argument[rows] if apart else None,
         ),
         rows,
         states,
@@ -202,12 +206,12 @@ def _sums(
 
 
 def _kinds(
-    columns: Columns, rows: Int64s, ops: Sequence[Op], model: Model[Any]
+    columns: Columns, rows: Int64s, ops: Sequence[Op], *, by_argument: bool
 ) -> tuple[Int32s, Int64s]:
     """Return the kind of each row, and for each kind the position of the first row that has it.
 
-    Rows have the same kind if their calls and answers are equal.  Kinds are numbered in the order
-    of first use.
+    Rows have the same kind if their calls and answers are equal; the first argument of a call
+    counts only if ``by_argument``.  Kinds are numbered in the order of first use.
     """
     if (columns.f >= _BEYOND_COLUMNS).any():
         known: dict[Hashable, int] = {}
@@ -215,7 +219,7 @@ def _kinds(
         kind = np.fromiter(numbers, np.int32, rows.size)
         return kind, np.unique(kind, return_index=True)[1]
     compared = [columns.expected, columns.result]
-    if type(model) is not Mutex:  # It makes no difference who holds a mutex.
+    if by_argument:
         compared.append(columns.argument)
     many = np.int64(len(columns.values) + 1)
     code: Int64s = columns.f[rows] * np.int64(2) + (columns.outcome[rows] == _OK)

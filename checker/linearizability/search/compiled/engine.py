@@ -21,6 +21,7 @@ from hearsay.checker.linearizability.search.compiled.layout import (
     Layout,
     Operations,
     lay_out,
+    one_after_another,
     stretch,
 )
 from hearsay.checker.linearizability.search.compiled.overdrawn import overdrawn
@@ -57,6 +58,7 @@ from hearsay.checker.linearizability.search.compiled.steps import (
 )
 from hearsay.checker.verdict import Cause
 from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.op import FOREVER
 
 _FIRST_WIDTH: Final = 16
 """How many configurations to keep at first."""
@@ -130,13 +132,30 @@ def decide(
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[Refuted]:
-    """Judge each object in ``part`` by itself; return the worst answer, with no linearization."""
+    """Judge each object in ``part`` by itself; return the worst answer, with no linearization.
+
+    Setting up a search costs more than most objects do.  So one depth-first search first guesses
+    orders for many objects, and only where that fails are they halved, down to single ones.
+    """
     assert not traced, "a traced search does not split objects"
     explored = 0
     undecided: Undecided | None = None
-    for number in range(int(part.max(initial=-1)) + 1):
-        rows = np.flatnonzero(part[operations.kind] == number)
-        answer = decide(replace(operations.only(rows), part=None), budget)
+    of_op = part.astype(np.int64)
+    count = int(of_op.max(initial=0)) + 1
+    # An indeterminate op would stay open during later objects.  Its object goes last, and alone.
+    of_op[np.isin(of_op, of_op[operations.completed == FOREVER])] += count
+    pending = [np.argsort(of_op, kind="stable")] if of_op.size else []
+    while pending:
+        rows = pending.pop()
+        objects = of_op[rows]
+        if objects[0] == objects[-1]:
+            answer = decide(replace(operations.only(rows), part=None), budget)
+        elif objects[-1] < count and (guessed := _guessed(operations, rows, objects, budget)):
+            answer = guessed
+        else:
+            middle = np.searchsorted(objects, (objects[0] + objects[-1]) // 2, side="right")
+            pending += [rows[middle:], rows[:middle]]
+            continue
         match answer:
             case Refuted(row=row):
                 row = int(rows[row])
@@ -149,6 +168,15 @@ def _decide_each(
             case _:
                 assert_never(answer)
     return undecided or Linearizable(lambda: np.zeros(0, dtype=np.int64), explored)
+
+
+def _guessed(
+    operations: Operations, rows: Int64s, objects: Int64s, budget: Budget
+) -> Linearizable | None:
+    """Return the answer if a few guesses find an order for all these objects, else None."""
+    chain = one_after_another(operations, rows, objects)
+    answer = DepthFirst(chain, budget, None).answer_within(GUESSES_PER_OP * chain.kind.size)
+    return answer if isinstance(answer, Linearizable) else None
 
 
 def decide_from_any_value(

@@ -48,10 +48,10 @@ class KnownSteps:
 class Operations:
     """The operations of one object that did not fail, as arrays, ascending by invocation.
 
-    ``need``, ``put`` and ``asks`` are per kind, see ``Problem``.  So is ``part``, which tells the
-    objects apart if several are judged at once.  The other arrays are per op; an op's *row* is its
-    position in them.  ``early`` marks ops that may have happened before all others.  The values of
-    a register have numbers below ``values``.  ``steps`` has precomputed state transitions, if any.
+    ``need``, ``put`` and ``asks`` are per kind, see ``Problem``.  The other arrays are per op; an
+    op's *row* is its position in them.  ``part`` tells the objects apart if several are judged at
+    once.  ``early`` marks ops that may have happened before all others.  The values of a register
+    have numbers below ``values``.  ``steps`` has precomputed state transitions, if any.
     """
 
     mode: int
@@ -84,7 +84,7 @@ class Operations:
             asks=self.asks,
             values=self.values,
             steps=self.steps,
-            part=self.part,
+            part=None if self.part is None else self.part[rows],
         )
 
 
@@ -134,6 +134,33 @@ def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[
         completed=np.where(optional[rows], FOREVER, part.completed),
         early=early[rows],
         process=np.where((optional | early)[rows], fresh, part.process),
+    )
+
+
+def one_after_another(operations: Operations, rows: Int64s, objects: Int64s) -> Operations:
+    """Return one history that is linearizable exactly if each of several objects is.
+
+    The ops of each object are moved to a time of their own, and an added op restores the initial
+    state in between.  The ops in ``rows`` must be answered, and sorted by their ``objects`` first.
+    """
+    part = operations.only(rows)
+    # Times are replaced by counts of invocations, so that shifting them cannot overflow.
+    shift = objects * (operations.kind.size + 1)
+    invoked = shift + np.searchsorted(operations.invoked, part.invoked) + 1
+    completed = shift + np.searchsorted(operations.invoked, part.completed, side="right")
+    firsts = np.flatnonzero(np.diff(objects)) + 1
+    return replace(
+        part,
+        invoked=np.insert(invoked, firsts, shift[firsts]),
+        completed=np.insert(completed, firsts, shift[firsts]),
+        early=np.insert(part.early, firsts, False),
+        process=np.insert(part.process, firsts, 0),
+        kind=np.insert(part.kind, firsts, part.need.size),
+        observer=np.insert(part.observer, firsts, 0),
+        need=np.append(part.need, ANY),
+        put=np.append(part.put, part.initial),
+        asks=np.append(part.asks, np.int32(-1)),
+        part=None,
     )
 
 

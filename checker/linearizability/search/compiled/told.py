@@ -9,7 +9,7 @@ Sets: If no op reads the whole set, each element is an object of its own, either
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -18,12 +18,9 @@ import numpy as np
 from hearsay.checker.base import Model
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import ANY, ASK
-from hearsay.checker.models.sets import SetModel
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.call import Add, Append, Contains, Ok, Read, Remove, Value, Write
-from hearsay.histories.columns import Int32s
 from hearsay.histories.op import Op, answer_of
-from hearsay.histories.values import identity
 
 _ABSENT: Final = 0
 _PRESENT: Final = 1
@@ -39,27 +36,23 @@ class Precomputed:
         states: The states by number.  A number beyond them stands for a lost text.
         pairs: What each kind needs and puts, as in ``rows.step``.
         steps: The steps of the kinds that put ``ASK``.
-        part: For each kind the number of its object, if there are several.
     """
 
     initial: int
     states: Sequence[Any]
     pairs: list[tuple[int, int]]
     steps: KnownSteps
-    part: Int32s | None
 
 
 def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
     """Compute the state transitions of a text or set in advance; None if that is not possible.
 
-    ``examples`` has one op of each kind.  ``apart`` says whether the elements of a set may be
+    ``examples`` has one op of each kind.  ``apart`` says that the model is a set whose elements are
     judged as objects of their own.
     """
     if type(model) is Text:
         return _of_texts(examples, model)
-    if type(model) is SetModel and apart and not any(isinstance(op.call, Read) for op in examples):
-        return _of_elements(examples)
-    return None
+    return _of_elements(examples) if apart else None
 
 
 def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
@@ -95,7 +88,7 @@ def _of_texts(examples: Sequence[Op], model: Text) -> Precomputed:
     keys, values = np.array(steps, dtype=np.int64).reshape(-1, 2).T.copy()
     initial = numbers.get(model.initial, lost)
     known = KnownSteps(keys, values, lost)
-    return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known, part=None)
+    return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known)
 
 
 def _read(op: Op) -> str | None:
@@ -111,8 +104,7 @@ def _found(answer: Value) -> int:
 
 
 def _of_elements(examples: Sequence[Op]) -> Precomputed:
-    numbers: dict[Hashable, int] = {}
-    part, pairs = [], []
+    pairs = []
     for op in examples:
         assert isinstance(op.call, Add | Remove | Contains), "a set knows no other calls"
         answer = answer_of(op)
@@ -121,12 +113,6 @@ def _of_elements(examples: Sequence[Op]) -> Precomputed:
         else:
             found = ANY if answer is None else _found(answer.values[0])
             pairs.append((found, ANY if isinstance(op.call, Contains) else _ABSENT))
-        part.append(numbers.setdefault(identity(op.call.element), len(numbers)))
     none = np.zeros(0, dtype=np.int64)
-    return Precomputed(
-        initial=_ABSENT,
-        states=(),
-        pairs=pairs,
-        steps=KnownSteps(none, none, _NEITHER),
-        part=np.array(part, dtype=np.int32),
-    )
+    known = KnownSteps(none, none, _NEITHER)
+    return Precomputed(initial=_ABSENT, states=(), pairs=pairs, steps=known)
