@@ -6,12 +6,12 @@ out every linearization.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from hearsay.checker.base import Budget, ElementModel, Model, State
-from hearsay.checker.linearizability.engines import find
+from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
 from hearsay.checker.linearizability.explanation.counts import COUNTED, tell_of_counts
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_elements,
@@ -33,15 +33,19 @@ from hearsay.checker.linearizability.search.search import DeadEnd, Stuck
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.sets import SetModel
 from hearsay.checker.models.text import Text
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import (
     Acquire,
+    Add,
     CompareAndSet,
+    Contains,
     Dequeue,
     Ok,
     Read,
     Release,
+    Remove,
 )
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
@@ -53,6 +57,7 @@ from hearsay.histories.notation import (
     describe_outcome,
 )
 from hearsay.histories.op import Op
+from hearsay.histories.values import identity
 
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
@@ -89,10 +94,17 @@ def explain(
     if told := tell_of_missing(core, clock_for(core)):
         return _anomaly(key, told, core, core[0])
     part = replace(part, ops=tuple(part.ops))  # They are read again and again.
+    is_text = isinstance(model, Text)
+    if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
+        return _anomaly(key, *stale, core[0])
+    element = _of_element(part.ops, stuck.op) if stuck and type(model) is SetModel else None
+    within = element or within
     is_counted = stuck is not None and stuck.counted is not None
     # Texts have many long states, and a key refuted by counting has too many states as well.
-    is_hard = is_counted or (within is not None and isinstance(model, Text))
-    prefix = _first_stuck(part.ops, model, budget, _EASY_STATES_MAX if is_hard else None)
+    is_hard = is_counted or (within is not None and is_text)
+    prefix = None
+    if element is None or len(part.ops) <= SMALL_OPS_MAX:  # Else all elements make one huge state.
+        prefix = _first_stuck(part.ops, model, budget, _EASY_STATES_MAX if is_hard else None)
     known = None if stuck is None else _known(key, part, stuck, model, budget)
     if known is not None and (prefix is None or known.culprit == prefix.op.index):
         clock = clock_for([part.op(index) for index in known.evidence])
@@ -118,10 +130,19 @@ def explain(
             return _anomaly(key, told, (*added, culprit.op), culprit.op)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))
     details = (*_remarks(reduced), *_prefix_lines(part, prefix, story.clock))
-    is_text = isinstance(model, Text)
     stale = tell_of_texts(part.ops, evidence, culprit.op, story.clock) if is_text else None
     told, proof = stale or (story.told(model, budget), evidence)
     return _anomaly(key, told, proof, culprit.op, details=details, order=_order_of(prefix))
+
+
+def _of_element(ops: Sequence[Op], culprit: Op) -> list[Op] | None:
+    """Return a set's ops on the element of ``culprit``; None if some op reads the whole set."""
+    by_element: dict[Hashable, list[Op]] = {}
+    for op in ops:
+        if not isinstance(op.call, Add | Remove | Contains):
+            return None
+        by_element.setdefault(identity(op.call.element), []).append(op)
+    return next(each for each in by_element.values() if culprit in each)
 
 
 def _known(

@@ -9,7 +9,10 @@ import pytest
 from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.explanation.explain import explain
 from hearsay.checker.linearizability.explanation.minimal import Reduced, minimal_part
+from hearsay.checker.linearizability.search.compiled.search import search_window
+from hearsay.checker.linearizability.search.search import Stuck
 from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.locks import Mutex, OwnedMutex
 from hearsay.checker.models.queues import Queue
@@ -535,3 +538,22 @@ def test_the_sentence_accuses_the_first_impossible_answer(fault: Fault, seed: in
     accused = f"rocess {history.op(anomaly.culprit).process}"
     assert f"{accused} " in (anomaly.headline or anomaly.explanation)
     assert f"{accused}:" in anomaly.details[0]
+
+
+def test_a_stale_text_among_repeated_values_is_shown_with_three_operations() -> None:
+    calls = ['write x "b"', *['append x "a"'] * 600, 'read x -> "' + "b" + "a" * 600 + '"']
+    calls += ['append x "c"', 'read x -> "ba"']
+    lines = [f"0: {call} [{2 * n}, {2 * n + 1}]" for n, call in enumerate(calls)]
+    verdict = check(parse_history("\n".join(lines)), Text(), budget=Budget(states_max=10))
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].evidence == (0, 602, 603)
+
+
+def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
+    calls = [f"add x {n % 12}" for n in range(600)]
+    lines = [f"{n}: {call} [{n}, {n + 11}]" for n, call in enumerate(calls)]
+    history = parse_history("\n".join([*lines, "0: contains x 5 -> false [700, 701]"]))
+    found = search_window(history.ops, SetModel(), Budget())
+    assert isinstance(found, Stuck)
+    anomaly = explain("x", history, found, SetModel(), Budget(deadline=lambda: True))
+    assert all(index % 12 == 5 for index in anomaly.evidence[:-1])
