@@ -215,10 +215,9 @@ def _judged(
     words = Words(inferred, lists=kind.lists)
     cyclic = on_cycles(graph)
     simple = list(without_cycles(inferred, words))
-    ends = distinct(graph.src[cyclic])
-    rows = ends[ends < graph.txns]
+    rows = [end for end in distinct(graph.src[cyclic]).tolist() if end < graph.txns]
     if kind.lists:
-        simple += broken_guarantees(inferred, words, rows.tolist())
+        simple += broken_guarantees(inferred, words, rows)
     cycles = find_cycles(
         graph,
         cyclic,
@@ -229,7 +228,7 @@ def _judged(
     )
     findings = [*simple, *(of_cycle(cycle, words) for cycle in told(cycles.found, columns))]
     if any(finding.kind == "fractured-read" for finding in findings):
-        vanished = vanishing(inferred, words, rows.tolist(), tuple(findings), lists=kind.lists)
+        vanished = vanishing(inferred, words, rows, tuple(findings), lists=kind.lists)
         findings += islice(vanished, EXAMPLES_MAX)
     broken = ruled_out_by(finding.kind for finding in findings)
     # A read of a register that is wrong by itself says nothing about the order of transactions.
@@ -247,24 +246,29 @@ def _judged(
             findings.append(no_order(model, inferred, words, infer, budget, lists=kind.lists))
         else:
             findings.append(Finding(kind=DEMANDS[model].anomaly, txns=(), sentence=""))
-    # A cycle is evidence enough, but a weaker model than it rules out may have no order either.
-    kinds = [finding.kind for finding in findings]
-    for model, demand in DEMANDS.items():
-        if answers.get(model) is Solution.NO_ORDER and model not in ruled_out_by(kinds):
-            kinds.append(demand.anomaly)
+    kinds = _kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
     unsure = [model for model, answer in answers.items() if answer is not Solution.ORDER]
     return Judgement(
         inferred=inferred,
         words=words,
         findings=tuple(findings),
-        kinds=tuple(dict.fromkeys(kinds)),
+        kinds=kinds,
         ruled_out=ruled_out,
         strongest=strongest_without((*ruled_out, *unsure)),
         undecided=cycles.undecided,
         answers=answers,
         ambiguous=_ambiguity(inferred, words, lists=kind.lists),
     )
+
+
+def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tuple[str, ...]:
+    """Name the anomalies of ``findings``, and one for each further model that has no order."""
+    kinds = list(dict.fromkeys(finding.kind for finding in findings))
+    for model, demand in DEMANDS.items():
+        if answers.get(model) is Solution.NO_ORDER and model not in ruled_out_by(kinds):
+            kinds.append(demand.anomaly)
+    return tuple(kinds)
 
 
 def _weakest_without_order(
