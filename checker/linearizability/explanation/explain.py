@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
 from hearsay.checker.base import Budget, ElementModel, Model, State
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
@@ -97,7 +97,7 @@ def explain(
     is_text = isinstance(model, Text)
     if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
         return _anomaly(key, *stale, core[0])
-    element = _of_element(part.ops, stuck.op) if stuck and type(model) is SetModel else None
+    element = _of_element(part.ops, stuck.op, model) if stuck else None
     within = element or within
     is_counted = stuck is not None and stuck.counted is not None
     # Texts have many long states, and a key refuted by counting has too many states as well.
@@ -135,8 +135,10 @@ def explain(
     return _anomaly(key, told, proof, culprit.op, details=details, order=_order_of(prefix))
 
 
-def _of_element(ops: Sequence[Op], culprit: Op) -> list[Op] | None:
-    """Return a set's ops on the element of ``culprit``; None if some op reads the whole set."""
+def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
+    """Return a set's ops on the element of ``culprit``; None unless elements are independent."""
+    if type(model) is not SetModel:
+        return None
     by_element: dict[Hashable, list[Op]] = {}
     for op in ops:
         if not isinstance(op.call, Add | Remove | Contains):

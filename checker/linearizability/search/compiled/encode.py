@@ -113,9 +113,10 @@ def encode(
     if columns is None:
         columns = History(tuple(ops)).columns()
     rows = np.flatnonzero(columns.outcome != _FAILED)
-    apart = apart and type(model) is SetModel and not (columns.f[rows] == _READ).any()
+    exact: type = type(model)
+    apart = apart and exact is SetModel and not (columns.f[rows] == _READ).any()
     # It makes no difference who holds a mutex, nor which element is judged by itself.
-    kind, first = _kinds(columns, rows, ops, by_argument=not apart and type(model) is not Mutex)
+    kind, first = _kinds(columns, rows, ops, by_argument=not apart and exact is not Mutex)
     examples = _taken(ops, rows[first])
     answered = [(op.call, answer_of(op)) for op in examples]
     observes = [model.observes_only(*each) for each in answered]
