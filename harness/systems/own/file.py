@@ -18,7 +18,7 @@ from typing import Any, Final
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import with_promise
 from hearsay.harness.limits import not_one_of
-from hearsay.harness.run.options import RunOptions
+from hearsay.harness.run.options import OPTIONS, RunOptions
 from hearsay.harness.systems.own.interface.settings import with_settings
 from hearsay.harness.systems.own.interface.system import System, overrides
 from hearsay.harness.systems.own.user_code import BUNDLED, Raised, in_time
@@ -68,15 +68,17 @@ def prepare(
 
 
 def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
-    """Return the ``typed`` options of a run, completed by the defaults of the system they name.
+    """Return the ``typed`` options of a live run, completed by the defaults of its system.
 
-    ``given`` is that system, if it is loaded already.  Raises what ``load_system`` raises.
+    The result always names a workload, because ``--option`` is read according to it.  ``given`` is
+    the system, if it is loaded already.  Raises what ``load_system`` raises.
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
-    if chosen.get("system", "none") == "none":
-        return chosen
-    system = given or load_system(chosen["system"])
-    return {"workload": system.default_workload, "nodes": system.default_nodes, **chosen}
+    workload, nodes = OPTIONS["workload"].default, None
+    if chosen.get("system", "none") != "none":
+        system = given or load_system(chosen["system"])
+        workload, nodes = system.default_workload or workload, system.default_nodes
+    return {"workload": workload, "nodes": nodes, **chosen}
 
 
 def load_system(where: str) -> System:

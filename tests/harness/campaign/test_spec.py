@@ -61,10 +61,7 @@ def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
 def test_whenever_time_is_up_everything_was_looked_at_alike(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     for end in range(8, len(made)):
-        seen = Counter(
-            tuple(map(str, map(t.given.get, ("workload", "faults", "nodes")))) for t in made[:end]
-        )
-        counts = [count for given, count in seen.items() if given[0] != "None"]
+        counts = Counter(str(task.given) for task in made[:end] if not task.live).values()
         assert max(counts) - min(counts) <= 1
     live = [task.number for task in made if task.live]
     assert live == [4, 14], "17 s each, as 8 or 9 simulated runs of 2 s"

@@ -70,7 +70,7 @@ def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: s
     expected = {"options": {"burst": 2}, "settings": {"burst": "2"}}
     assert read_options(typed) == expected
     matrix = msgspec.convert({"world": "live", "seeds": "1", **typed}, Matrix)
-    assert combinations(matrix) == [expected]
+    assert combinations(matrix) == [{"workload": "register", **expected}]
 
 
 @pytest.mark.parametrize("value", [2, [2]])
