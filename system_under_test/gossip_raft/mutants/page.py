@@ -51,6 +51,9 @@ show all {all}. Three out of four random runs are adapted to the conditions that
 A failing run counts only if the same run is valid with correct nodes. If two hunts miss a bug, the
 third is skipped. The bugs N01 to N18 were hunted once each, for 10 s (2026-12-22).
 
+A later check (`hearsay zoo --hunts 1`, 2026-12-25) found the same bugs, except `index-only-vote`,
+which `hearsay zoo index-only-vote` then caught in two of three hunts.
+
 We also tried 37 bugs in live clusters, with one run of 10 s each (`--hunts 1`, 2026-11-28). These
 runs caught 22 bugs and raised no false alarms. The other bugs need races or lost writes, which
 occur in few runs.
@@ -65,7 +68,8 @@ _MISSED = """\
 ## Missed by random runs
 
 `hearsay explore --bug NAME` finds {explored} of these {missed} by trying [every schedule of a small
-cluster](exhaustive.md), so that only {unfound} of {all} bugs need a directed schedule.
+cluster](exhaustive.md). So the default budgets find {found} of {all} bugs; the other {unfound} need a
+directed schedule.
 
 | bug | why random runs miss it | steps in the schedule that `hearsay explore` finds |
 |---|---|---|"""
@@ -119,6 +123,7 @@ def zoo_page(
         "all": len(CATALOGUE),
         "missed": len(MISSED),
         "explored": len(EXPLORED),
+        "found": len(CATALOGUE) - len(MISSED) + len(EXPLORED),
         "unfound": len(MISSED) - len(EXPLORED),
         "hunts": "one hunt" if most == 1 else f"the median of {most} hunts",
     }
