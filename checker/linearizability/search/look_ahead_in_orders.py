@@ -29,13 +29,13 @@ def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
     that is neither a list nor a queue is returned as it is.
     """
     if type(model) is AppendList:
-        return _ForesightedList(ops)
+        return _LookAheadList(ops)
     if type(model) is Queue:
-        return _ForesightedQueue(ops)
+        return _LookAheadQueue(ops)
     return model
 
 
-class _ForesightedList(AppendList):
+class _LookAheadList(AppendList):
     """A list that refuses an append that contradicts the longest list read.
 
     A list only grows, so at any time it is a prefix of the longest list read, or begins with it.
@@ -59,7 +59,7 @@ class _ForesightedList(AppendList):
         return _HOPELESS if at < len(self._longest) and self._longest[at] != after[at] else after
 
 
-class _ForesightedQueue(Queue):
+class _LookAheadQueue(Queue):
     """A queue that refuses steps that contradict the dequeues in the history.
 
     An element cannot be queued behind one that came out later, and an element that an answered

@@ -68,8 +68,8 @@ _MISSED = """\
 ## Missed by random runs
 
 `hearsay explore --bug NAME` finds {explored} of these {missed} by trying [every schedule of a small
-cluster](exhaustive.md). So the default budgets find {found} of {all} bugs; the other {unfound} need a
-directed schedule.
+cluster](exhaustive.md). So the default budgets find {found} of {all} bugs;
+the other {unfound} need a directed schedule.
 
 | bug | why random runs miss it | steps in the schedule that `hearsay explore` finds |
 |---|---|---|"""

@@ -289,7 +289,7 @@ def _assembled(
     needer_from = least_in_time = np.zeros(0, dtype=np.int32)
     hides = np.zeros(part.kind.size, dtype=np.uint8)
     if part.mode == REGISTER:
-        in_time, needer_from, least_in_time = _foresight(part, certain, event_type, event_op)
+        in_time, needer_from, least_in_time = _look_ahead(part, certain, event_type, event_op)
         hides = _hiding(part, event_type, event_op, invoked_at, returned_at)
     if not look_ahead:
         in_time[:] = _NEVER
@@ -450,7 +450,7 @@ def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
     return free
 
 
-def _foresight(
+def _look_ahead(
     part: Operations, certain: UInt8s, event_type: UInt8s, event_op: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
     """Compute the tables that tell whether a value can be installed again in time (rule 8).
