@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, answers_with, observes
@@ -29,6 +29,8 @@ class FaultWindow:
 
     A fault that was never undone ends with the journal, and its ``evidence`` says so.  For the
     other fields see ``hearsay.histories.cluster.event.FaultBegan`` and ``FaultEnded``.
+    ``number`` is the fault's number in its journal, by which messages name it; files of other
+    tools have none.
     """
 
     kind: str
@@ -38,6 +40,7 @@ class FaultWindow:
     ended: Nanos
     evidence: str
     effect: bool | None = None
+    number: int | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -224,6 +224,7 @@ class _Pairing:
             ended=self.latest if ended is None else ended.time,
             evidence=NEVER_UNDONE if ended is None else ended.evidence,
             effect=None if ended is None else ended.effect,
+            number=began.fault,
         )
 
     def _broken(self, name: str, problem: str) -> MalformedHistory:

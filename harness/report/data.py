@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from hearsay.checker.moments import visible_at
@@ -10,7 +10,7 @@ from hearsay.checker.raft.life import ClusterLife
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.harness.report.messages import NO_MESSAGES, Messages
 from hearsay.histories.cluster.event import Note
-from hearsay.histories.history import History
+from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
 
 
@@ -63,6 +63,12 @@ class AnomalySpan:
     at: int
     began: int
     ended: int
+
+
+def numbered(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
+    """Yield each fault with the number that the terminal and the log give it, or its position."""
+    for position, fault in enumerate(faults, start=1):
+        yield position if fault.number is None else fault.number, fault
 
 
 def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:

@@ -17,7 +17,7 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdi
 from hearsay.harness.errors import ReportError
 from hearsay.harness.report import templating
 from hearsay.harness.report.cycle_drawing import draw_cycle
-from hearsay.harness.report.data import AnomalySpan, ReportData, span_of
+from hearsay.harness.report.data import AnomalySpan, ReportData, numbered, span_of
 from hearsay.harness.report.drawing import Drawing, draw
 from hearsay.harness.report.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.harness.report.payload import (
@@ -114,7 +114,7 @@ def _render(report: ReportData) -> str:
     measured = stats(report.history)
     faults = tuple(
         FaultView(number=number, fault=fault, effect=effect_of(fault, columns, end))
-        for number, fault in enumerate(report.history.faults, start=1)
+        for number, fault in numbered(report.history.faults)
     )
     script = _static(SCRIPT)
     anomalies = anomaly_views(report)

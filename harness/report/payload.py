@@ -16,7 +16,7 @@ from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.harness.report.cycle_drawing import names_in_cycle
-from hearsay.harness.report.data import AnomalySpan, ReportData, span_of
+from hearsay.harness.report.data import AnomalySpan, ReportData, numbered, span_of
 from hearsay.harness.report.measurements import OK, Series, series_by_function, series_of
 from hearsay.harness.report.messages import CLIENTS, KINDS, Messages
 from hearsay.harness.report.packing import packed
@@ -276,7 +276,7 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
             "cuts": [[link.source, link.target] for link in cuts],
             "colour": _colour_of(fault.kind, cuts=bool(cuts)),
         }
-        for number, fault in enumerate(faults, start=1)
+        for number, fault in numbered(faults)
         for cuts in [_cuts_of(fault)]
     ]
 

@@ -29,9 +29,11 @@ from hearsay.harness.report.payload import (
     to_script_json,
 )
 from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
+from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.pairing import pair
 from tests.harness.report.hostile import NASTY
 from tests.harness.report.synthetic import (
     EMPTY_CLUSTER,
@@ -216,3 +218,10 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
         ("processes are killed (SIGKILL) and restarted later", "kill"),
         ("", "other"),
     ]
+
+
+def test_a_fault_has_the_number_by_which_the_terminal_names_it() -> None:
+    began = FaultBegan(time=Nanos(1), fault=3, kind="kill", nodes=("n0",), detail="")
+    (fault,) = pair([began]).faults
+    shown = payload.faults_payload([fault, replace(fault, number=None)], end=9)
+    assert [each["number"] for each in shown] == [3, 2]
