@@ -70,7 +70,8 @@ class Surroundings:
         # A trace ends with the last event, and not when the node stops leading.
         if value_at(self._life.roles[last.node], at, "") == "leader":
             return ""
-        return f"nobody has led since {last.until_at / SECOND:.3f} s, when {last.node} last did"
+        when = f"{last.until_at / SECOND:.3f} s"
+        return f"nobody has led after {last.node}, which last acted as leader at {when}"
 
     def _causes(self, anomaly: Anomaly, node: str, at: int) -> Iterator[str]:
         match anomaly.kind:

@@ -344,6 +344,14 @@ def _down(
         began = last.at if last.reason else max(blows, default=last.at)
         if began < end and again > 0:
             yield max(began, 0), min(again, end), shortened(last.reason)
+    # Only a start shows that a node had died, so the trace of its last life has no end.
+    if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
+        alive = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
+        for fault in faults:
+            kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
+            if kills and alive < fault.began < end:
+                yield fault.began, end, ""
+                break
 
 
 def _with_ends(

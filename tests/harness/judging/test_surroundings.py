@@ -123,7 +123,7 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
         ],
     }
     stuck = violation("never settles")
-    said = "nobody has led since 2.000 s, when n0 last did"
+    said = "nobody has led after n0, which last acted as leader at 2.000 s"
     assert Surroundings([], traces).explain(stuck) == said
     assert Surroundings([fault("drift-clock", "n1")], traces).explain(stuck) == said
     assert not Surroundings([], {"n0": traces["n0"][:1]}).explain(stuck)

@@ -190,6 +190,9 @@ def test_a_killed_node_is_down_since_the_fault_and_one_that_stopped_since_it_sai
         [[30, 50, ""], [60, 100, ""]],
         [[12, 50, "shut down"]],
     ]
+    nodes = cluster_payload(cluster, [*faults, fault(70, ("n1",))], TextTable(), 100)["nodes"]
+    assert isinstance(nodes, list)
+    assert nodes[1]["down"][1:] == [[70, 100, ""]], "killed, and never started again"
 
 
 def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
