@@ -78,7 +78,7 @@ The values do not matter: in practice all lie between ``SILENCE`` and ``PATIENCE
 
 @dataclass(frozen=True, slots=True)
 class NodeTemplate:
-    """What is needed to build the nodes of a cluster: configurations, rules and storage wrapper."""
+    """The parts from which a cluster's nodes are built: configurations, rules and storage."""
 
     configs: tuple[NodeConfig, ...]
     rules: Rules

@@ -139,7 +139,7 @@ class SessionTimeouts:
 
 
 class Retries(Enum):
-    """Which requests a client sends again.
+    """The policy that says which requests a client sends again.
 
     Under both policies a refused request goes to the next node, because it was not executed.
     """
@@ -154,7 +154,7 @@ class Retries(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientPolicy:
-    """How a client retries, and which node it asks first.
+    """The policy that says how a client retries, and which node it asks first.
 
     If it ``roams``, each operation begins at the next node in turn. If it ``follows``, each begins
     at the node that answered the previous operation, normally the leader.

@@ -35,7 +35,7 @@ class Heartbeats(Enum):
 
 
 class Shape(Enum):
-    """Where nodes may pull from: any node (``CHAINED``), or only the leader (``STAR``)."""
+    """The sources that nodes may pull from: any node (``CHAINED``), or the leader (``STAR``)."""
 
     CHAINED = "chained"
     STAR = "star"

@@ -207,7 +207,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Compacted:
-    """How many raw commands are no longer kept, and the log index of the last one dropped."""
+    """The number of raw commands that were dropped, and the log index of the last of them."""
 
     index: LogIndex
     commands: int

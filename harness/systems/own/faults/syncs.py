@@ -34,7 +34,7 @@ def build_library(directory: Path) -> Path:
     if {" ", ":"} & set(str(library)):  # LD_PRELOAD splits at these, and has no escape for them.
         raise BadInput(
             "--store: faults of disks preload a library, whose path may contain no space or colon,"
-            f" but it is {library}; choose another directory, such as /tmp/runs"
+            f" but it is {library}; choose another directory"
         )
     compiler = shutil.which("cc")
     if compiler is None:

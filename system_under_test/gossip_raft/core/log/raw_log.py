@@ -25,7 +25,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """How many raw commands, and how many bytes of them, stay readable for clients.
+    """The limits on the number and the bytes of raw commands that clients can still read.
 
     This belongs to the state machine and cannot be configured per node: nodes with different
     windows would have different states after the same entries.

@@ -33,7 +33,7 @@ for own_session in (False, True):
 """
 HIDES_A_CHILD = """
 import subprocess, sys
-child = ["-c", "import time; time.sleep(1e6)", sys.argv[2]]
+child = ["-c", "import signal; signal.pause()", sys.argv[2]]
 subprocess.Popen([sys.executable, *child], env={}, start_new_session=True)
 """
 """PostgreSQL's children, too, have sessions of their own, and overwrite their environment."""
