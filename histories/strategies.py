@@ -3,12 +3,14 @@
 There are two strategies for histories.  ``histories`` obeys the laws of ``Op`` but draws random
 answers, so most of its histories are not linearizable.  In ``linearizable_histories`` every
 operation takes effect on a sequential object at one instant within its interval.  This module needs
-Hypothesis, a development dependency.
+Hypothesis, a development dependency.  Strategies are cached, because building one takes much longer
+than drawing from it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import cache
 from typing import Final, NamedTuple, assert_never
 
 from hypothesis import strategies as st
@@ -52,10 +54,12 @@ REFUSED: Final = Failed("refused")
 LOST: Final = Indeterminate("timed out")
 
 
+@cache
 def keys(count: int = 2) -> st.SearchStrategy[str]:
     return st.sampled_from([f"k{number}" for number in range(count)])
 
 
+@cache
 def scalars() -> st.SearchStrategy[Scalar]:
     """Draw any single value that a journal can hold."""
     return st.one_of(
@@ -67,6 +71,7 @@ def scalars() -> st.SearchStrategy[Scalar]:
     )
 
 
+@cache
 def values() -> st.SearchStrategy[Value]:
     return scalars() | st.lists(scalars(), max_size=4).map(tuple)
 
@@ -154,11 +159,13 @@ KINDS: Final = tuple(_KINDS)
 """The names of the kinds of objects."""
 
 
+@cache
 def calls(kind: str, key: st.SearchStrategy[str] | None = None) -> st.SearchStrategy[Call]:
     """Draw a call on an object of ``kind``, one of ``KINDS``."""
     return _KINDS[kind](keys() if key is None else key)
 
 
+@cache
 def any_calls() -> st.SearchStrategy[Call]:
     return st.sampled_from(KINDS).flatmap(calls)
 
@@ -246,6 +253,7 @@ class _Drawn(NamedTuple):
     lost: bool
 
 
+@cache
 def _spans(*, ops_max: int, processes_max: int) -> st.SearchStrategy[list[_Span]]:
     """Draw intervals in the order of invocation.  They shrink toward fewer, sequential ones."""
     drawn = st.builds(

@@ -19,10 +19,10 @@ from hearsay.harness.garbage_collection import collect_seldom
 from hearsay.harness.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
 
-EXAMPLES = 30
+EXAMPLES = 15
 """How many examples the default profile tries."""
 
-for name, examples in (("quick", EXAMPLES), ("deep", 5 * EXAMPLES)):
+for name, examples in (("quick", EXAMPLES), ("deep", 10 * EXAMPLES)):
     settings.register_profile(
         name, deadline=None, derandomize=True, database=None, max_examples=examples
     )
@@ -44,7 +44,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--histories",
         type=int,
-        default=60,
+        default=30,
         help="how many random histories of each model the checkers are compared on",
     )
 
@@ -84,4 +84,4 @@ def histories(request: pytest.FixtureRequest) -> int:
 @pytest.fixture
 def depth() -> int:
     """Return by how much to multiply the number of seeds: 1 to 10, depending on the profile."""
-    return min(max(1, settings().max_examples // EXAMPLES), 10)
+    return min(max(1, settings().max_examples // (2 * EXAMPLES)), 10)

@@ -8,8 +8,6 @@ from dataclasses import dataclass
 from html import escape
 from typing import Final
 
-import networkx as nx
-
 from hearsay.checker.transactions.anomalies import Finding
 from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
 from hearsay.checker.transactions.words import Words
@@ -123,6 +121,8 @@ def _place(boxes: Mapping[int, _Box], edges: Sequence[Edge]) -> None:
     Points that are 1 apart differ by at least 1 / sqrt(2) in x or in y, so the layout is stretched
     by sqrt(2). Two boxes lie side by side and do not need that factor.
     """
+    import networkx as nx  # noqa: PLC0415  It takes long to import, and few runs have a cycle.
+
     graph: nx.DiGraph[int] = nx.DiGraph((edge.src, edge.dst) for edge in edges)
     layout = nx.circular_layout(graph)
     chords = (1.0 if len(boxes) == 2 else math.sqrt(2)) / math.sin(math.pi / max(2, len(boxes)))

@@ -17,6 +17,7 @@ from hearsay.harness.cli.cluster import commands as clusters
 from hearsay.harness.cli.inspecting import commands as looking
 from hearsay.harness.cli.numbers import CheckedCommand
 from hearsay.harness.cli.running import commands as running
+from hearsay.harness.garbage_collection import collect_seldom
 from hearsay.harness.kernel_cache import use_kernel_cache
 
 USAGE: Final = 2
@@ -74,6 +75,7 @@ def main() -> None:
     # Our faults break connections all the time: what gRPC logs about that is noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     use_kernel_cache()
+    collect_seldom()
     if COMPLETING in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.
     try:

@@ -61,10 +61,7 @@ def run(site: Path, tmp_path: Path) -> Run:
     return run_here
 
 
-def test_one_name_is_installed(site: Path) -> None:
-    assert {path.name for path in site.iterdir() if path.suffix != ".dist-info"} == {"hearsay"}
-
-
+@pytest.mark.deep
 def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_path: Path) -> None:
     assert "/site/hearsay/" in run("-c", "import hearsay; print(hearsay.__file__)").stdout
     hunted = run("-c", COMMAND, "zoo", "stale-read", "--hunts", "1")
@@ -77,8 +74,9 @@ def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_
 
 
 def test_a_project_with_packages_of_the_same_names_is_not_disturbed(
-    run: Run, tmp_path: Path
+    site: Path, run: Run, tmp_path: Path
 ) -> None:
+    assert {path.name for path in site.iterdir() if path.suffix != ".dist-info"} == {"hearsay"}
     for name in ("checker", "harness", "workloads", "tests"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "__init__.py").write_text("MINE = 1\n")

@@ -30,7 +30,7 @@ ON_LINKS = [
 
 @pytest.mark.parametrize("kind", ON_LINKS)
 def test_it_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
-    config = RunOptions(seed=3, faults=(kind,), time_s=16.0)
+    config = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
     world = WorldOptions(nodes=config.nodes)
     simulated = simulate(Plan(config=config, schedule=plan_faults(config), world=world))
     began = [event for event in simulated.events if isinstance(event, FaultBegan)]

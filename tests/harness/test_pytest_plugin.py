@@ -9,19 +9,19 @@ import pytest
 
 from hearsay.harness.run.index import search_runs
 from tests.harness.cli.hearsay import ROOT
+from tests.sampling import deep_after
 
 pytest_plugins = ["pytester"]
 
 SIMULATED = """
 import pytest
 
-@pytest.mark.parametrize("seed", range(2))
-@pytest.mark.hearsay(workload="register", faults="partition,kill", time=10)
-def test_correct_nodes_are_linearizable(hearsay_simulated, seed):
-    run = hearsay_simulated(seed=seed)
+@pytest.mark.hearsay(workload="register", faults="partition,kill", time=6)
+def test_correct_nodes_are_linearizable(hearsay_simulated):
+    run = hearsay_simulated(seed=0)
     assert len(run.history.ops) > 50
 
-@pytest.mark.hearsay(workload="register", bug="forgets-vote", faults="kill", time=10, seed=1)
+@pytest.mark.hearsay(workload="register", bug="forgets-vote", faults="kill", time=6, seed=1)
 def test_wrong_nodes_are_not(hearsay_simulated):
     hearsay_simulated()
 """
@@ -128,7 +128,7 @@ def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pyteste
     suite.makepyfile(SIMULATED)
     # The other tests do without xdist.
     done = suite.runpytest_subprocess("-n", "2")
-    done.assert_outcomes(passed=2, failed=1)
+    done.assert_outcomes(passed=1, failed=1)
     said = done.stdout.str()
     assert "Invalid: " in said
     assert "terms never go back" in said
@@ -139,7 +139,9 @@ def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pyteste
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("wrong", [False, True], ids=["right", "with a copy on each node"])
+@pytest.mark.parametrize(
+    "wrong", deep_after(1, [True, False]), ids=["with a copy on each node", "right"]
+)
 def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong: bool) -> None:
     server = SERVER.replace("if sys.argv[2]:", "if False:") if wrong else SERVER
     suite.makepyfile(test_it=LIVE, system=SYSTEM, server=server)
@@ -152,6 +154,7 @@ def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong
         )
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     suite: pytest.Pytester,

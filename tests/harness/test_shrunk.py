@@ -14,16 +14,21 @@ from hearsay.harness.cli.running.zoo import SHRUNK
 from hearsay.harness.shrinking.regression import encode, read_regression
 from hearsay.harness.shrinking.shrink import story_of
 from tests.golden_files import GoldenFiles
+from tests.sampling import deep_after
 
 FILES = tuple(sorted(SHRUNK.glob("*.json")))
 
 
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
-def test_a_shrunk_run_fails_with_its_bug_and_passes_without(path: Path) -> None:
+def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
     regression = read_regression(path)
     assert regression.config.bug == path.stem
     assert regression.fails()
-    assert not regression.accuses_correct_nodes()
+
+
+@pytest.mark.parametrize("path", deep_after(5, FILES), ids=[path.stem for path in FILES])
+def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
+    assert not read_regression(path).accuses_correct_nodes()
 
 
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])

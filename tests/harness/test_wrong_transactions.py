@@ -8,15 +8,19 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.simulated.run import simulate
+from tests.sampling import deep_after
 
 
 @pytest.mark.parametrize(
     ("bug", "names"),
-    [
-        ("read-skew", {"G-single"}),
-        ("read-committed", {"lost-update", "write-skew"}),
-        ("append-lost-in-batch", {"incompatible-order"}),
-    ],
+    deep_after(
+        1,
+        [
+            ("read-skew", {"G-single"}),
+            ("read-committed", {"lost-update", "write-skew"}),
+            ("append-lost-in-batch", {"incompatible-order"}),
+        ],
+    ),
 )
 def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
     found: set[str] = set()

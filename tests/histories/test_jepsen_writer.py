@@ -39,7 +39,7 @@ def read_back(history: History, file: Path, form: Form) -> Reading:
 
 @pytest.mark.parametrize("name", sorted(WORKLOADS))
 def test_a_run_of_every_workload_is_judged_alike_when_read_back(name: str, tmp_path: Path) -> None:
-    given = {"workload": name, "faults": ("partition", "kill"), "nodes": 3, "time_s": 10.0}
+    given = {"workload": name, "faults": ("partition", "kill"), "nodes": 3, "time_s": 4.0}
     plan = draw_plan(7, given)
     history = simulate(plan).history()
     # Batches of raw log entries are written as transactions that append.

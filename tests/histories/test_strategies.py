@@ -22,13 +22,6 @@ def test_any_history_can_be_printed_and_read_again(history: History) -> None:
     assert parse_history(print_history(history)) == history
 
 
-@pytest.mark.parametrize("kind", KINDS)
-@given(data=st.data())
-def test_histories_of_every_kind_keep_the_laws(kind: str, data: st.DataObject) -> None:
-    history = data.draw(linearizable_histories(kind))
-    assert History.of(history.ops) == history
-
-
 @given(linearizable_histories("register", ops_max=7))
 def test_a_history_that_is_right_by_construction_is_linearizable(history: History) -> None:
     for part in history.by_key().values():
@@ -44,12 +37,14 @@ def test_a_history_that_is_not_is_found_and_shrinks_to_one_read() -> None:
     assert len(wrong.ops) == 1
 
 
+@pytest.mark.hypothesis
 @pytest.mark.parametrize("kind", KINDS)
-def test_some_calls_are_answered_and_some_are_lost(kind: str) -> None:
+def test_histories_of_every_kind_keep_the_laws_and_have_answered_and_lost_calls(kind: str) -> None:
     seen: set[type] = set()
 
     @given(linearizable_histories(kind))
     def look(history: History) -> None:
+        assert History.of(history.ops) == history
         seen.update(type(op.outcome) for op in history.ops)
 
     look()

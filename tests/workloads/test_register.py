@@ -6,7 +6,7 @@ import random
 from collections import Counter
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.checker.base import Budget
@@ -69,7 +69,6 @@ def played(seed: int, calls: int = 1_000, concurrency: int = 8) -> list[Simulate
     return sorted(done, key=lambda one: one.invoked)
 
 
-@settings(max_examples=20, deadline=None)
 @given(seed=st.integers(0, 10_000))
 def test_no_value_is_written_twice_to_a_key(seed: int) -> None:
     calls = [one.call for one in played(seed)]
@@ -81,7 +80,6 @@ def test_no_value_is_written_twice_to_a_key(seed: int) -> None:
     assert all(isinstance(value, int) and value > 0 for _, value in written)
 
 
-@settings(max_examples=20, deadline=None)
 @given(seed=st.integers(0, 10_000))
 def test_keys_take_turns_and_none_is_crowded(seed: int) -> None:
     done = played(seed)
@@ -116,7 +114,6 @@ def test_the_shares_of_calls_are_those_of_the_options() -> None:
     assert 780 < kinds[Write] < 1_020
 
 
-@settings(max_examples=20, deadline=None)
 @given(seed=st.integers(0, 10_000))
 def test_equal_seeds_make_equal_calls(seed: int) -> None:
     assert played(seed, calls=200) == played(seed, calls=200)

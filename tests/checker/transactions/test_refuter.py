@@ -25,9 +25,9 @@ def has_no_order(inferred: Inferred, model: str) -> bool:
 
 
 @pytest.mark.parametrize("model", DEMANDS)
-def test_what_is_refuted_has_no_order(model: str) -> None:
+def test_what_is_refuted_has_no_order(model: str, histories: int) -> None:
     counts: Counter[tuple[bool, bool]] = Counter()
-    for seed in range(120):
+    for seed in range(2 * histories):
         ops = small_history(random.Random(seed), lists=False, read_back=True).ops
         inferred = infer_from_registers(to_txn_columns(ops, lists=False))
         if not inferred.problem.any():  # Reads that are wrong by themselves are left out.

@@ -6,15 +6,20 @@ import io
 import subprocess
 import sys
 from contextlib import chdir, redirect_stderr, redirect_stdout
+from functools import cache
 from pathlib import Path
 from unittest.mock import patch
 
 import pytest
+import typer.main
 
 from hearsay.harness.cli import main
 
 ROOT = Path(__file__).parents[3]
 TIMEOUT_S = 120
+
+_built_once = cache(typer.main.get_command)
+"""Typer would build all commands again for each call, which takes longer than most of them."""
 
 
 def hearsay(*arguments: str | Path, cwd: Path | None = None) -> subprocess.CompletedProcess[str]:
@@ -41,6 +46,7 @@ def hearsay_here(
         chdir(cwd or ROOT),
         patch.object(sys, "argv", typed),
         patch.object(main, "_end", sys.exit),  # The real one ends this process for good.
+        patch.object(typer.main, "get_command", _built_once),
         redirect_stdout(io.StringIO()) as stdout,
         redirect_stderr(io.StringIO()) as stderr,
         pytest.raises(SystemExit) as ended,

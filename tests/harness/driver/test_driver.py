@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import cycle, pairwise
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.checker.liveness import check_liveness
@@ -174,7 +174,6 @@ OUTCOMES = st.one_of(
 )
 
 
-@settings(max_examples=60, deadline=None)
 @given(
     replies=st.lists(
         st.lists(st.tuples(st.integers(0, 1500 * MS), OUTCOMES), max_size=2), min_size=1

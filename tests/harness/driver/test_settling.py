@@ -26,6 +26,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.names import SECOND, Nanos, NodeId
+from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.records import at, record
 
 NODES = A, B, C = tuple(NodeId(name) for name in "abc")
@@ -161,11 +162,14 @@ def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
 
 @pytest.mark.parametrize(
     ("bug", "said"),
-    [
-        ("no-second-election", "does not campaign"),
-        ("no-rollback", "it pulls from"),
-        ("waits-for-all", "has lost its disk and does not vote yet"),
-    ],
+    deep_after(
+        1,
+        [
+            ("no-second-election", "does not campaign"),
+            ("no-rollback", "it pulls from"),
+            ("waits-for-all", "has lost its disk and does not vote yet"),
+        ],
+    ),
 )
 def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
     bug: str, said: str, monkeypatch: pytest.MonkeyPatch

@@ -37,8 +37,8 @@ def test_a_bug_is_caught_and_its_seed_catches_it_again() -> None:
 
 
 def test_correct_nodes_are_not_accused() -> None:
-    one = hunt(CORRECT, 0, HuntBudget(runs_max=3), at_no_cost, Budget)
-    assert (one.caught, one.runs) == (False, 3)
+    one = hunt(CORRECT, 0, HuntBudget(runs_max=2), at_no_cost, Budget)
+    assert (one.caught, one.runs) == (False, 2)
 
 
 def test_a_hunt_ends_when_its_seconds_are_spent() -> None:

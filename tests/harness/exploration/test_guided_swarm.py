@@ -14,6 +14,7 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from hearsay.system_under_test.names import PPM
+from tests.sampling import deep_after
 
 SEEDS = range(12)
 
@@ -66,15 +67,18 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
 
 @pytest.mark.parametrize(
     ("bug", "checker"),
-    [
-        ("old-news-postpones", "availability: no leader"),
-        ("same-timeout", "availability: election time-outs are not random"),
-        ("wraps-empty-anew", "raft: log matching"),
-        ("unbounded-queue", "backlog: unbounded backlog"),
-        ("believes-failed-sync", "liveness: forgets"),
-        ("forwards-as-new", "linearizable: nonlinearizable"),
-        ("partial-transaction", "transactions: G1a"),
-    ],
+    deep_after(
+        1,
+        [
+            ("old-news-postpones", "availability: no leader"),
+            ("same-timeout", "availability: election time-outs are not random"),
+            ("wraps-empty-anew", "raft: log matching"),
+            ("unbounded-queue", "backlog: unbounded backlog"),
+            ("believes-failed-sync", "liveness: forgets"),
+            ("forwards-as-new", "linearizable: nonlinearizable"),
+            ("partial-transaction", "transactions: G1a"),
+        ],
+    ),
 )
 def test_bugs_that_only_a_suspicion_shows_are_caught(bug: str, checker: str) -> None:
     found: set[str] = set()

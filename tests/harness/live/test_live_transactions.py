@@ -44,6 +44,7 @@ target = "leader"
 """
 
 
+@pytest.mark.deep
 def test_transactions_are_strict_serializable_whatever_happens_to_the_leader(
     tmp_path: Path,
 ) -> None:

@@ -23,6 +23,7 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.names import Nanos
+from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 from tests.system_under_test.gossip_raft.watched import QUICK
 
@@ -119,26 +120,23 @@ def test_every_topology_survives_bad_weather(node: dict[str, int | str | None], 
 
 @pytest.mark.parametrize(
     ("mutant", "campaign", "symptom"),
-    [
-        (CATALOGUE["stale-read"], replace(LEASING, reads="linearizable"), "nonlinearizable"),
-        (NEVER_LAPSES, LEASING, "nonlinearizable"),
-        (CATALOGUE["minority-commit"], PARTITIONED, "acknowledged entries are kept"),
-        (CATALOGUE["no-dedup"], REPEATING, "duplicate-elements"),
-        (CATALOGUE["forgets-vote"], CRASHING, "terms never go back"),
-        pytest.param(
-            *(CATALOGUE["any-branch-commit"], PARTITIONED, "one committed log"),
-            marks=pytest.mark.deep,
-        ),
-        (CATALOGUE["forgets-the-wipe"], WIPED, "recovery"),
-        (CATALOGUE["snapshot-index-ahead"], WIPED, "a snapshot equals the replayed log"),
-        (CATALOGUE["compacts-beyond-commit"], WIPED, "a snapshot equals the replayed log"),
-        (CATALOGUE["older-snapshot-installed"], OUTDATED, "commit points never go back"),
-        (CATALOGUE["changes-before-own-commit"], CHURNING, "one membership change at a time"),
-        pytest.param(
-            *(CATALOGUE["removed-still-counted"], replace(CHURNING, nodes=4), "commit rule"),
-            marks=pytest.mark.deep,
-        ),
-    ],
+    deep_after(
+        5,
+        [
+            (CATALOGUE["stale-read"], replace(LEASING, reads="linearizable"), "nonlinearizable"),
+            (NEVER_LAPSES, LEASING, "nonlinearizable"),
+            (CATALOGUE["minority-commit"], PARTITIONED, "acknowledged entries are kept"),
+            (CATALOGUE["no-dedup"], REPEATING, "duplicate-elements"),
+            (CATALOGUE["forgets-vote"], CRASHING, "terms never go back"),
+            (CATALOGUE["any-branch-commit"], PARTITIONED, "one committed log"),
+            (CATALOGUE["forgets-the-wipe"], WIPED, "recovery"),
+            (CATALOGUE["snapshot-index-ahead"], WIPED, "a snapshot equals the replayed log"),
+            (CATALOGUE["compacts-beyond-commit"], WIPED, "a snapshot equals the replayed log"),
+            (CATALOGUE["older-snapshot-installed"], OUTDATED, "commit points never go back"),
+            (CATALOGUE["changes-before-own-commit"], CHURNING, "one membership change at a time"),
+            (CATALOGUE["removed-still-counted"], replace(CHURNING, nodes=4), "commit rule"),
+        ],
+    ),
     ids=lambda of: of.name if isinstance(of, Mutant) else "",
 )
 def test_a_bug_is_found_by_its_symptom_within_a_few_seeds(

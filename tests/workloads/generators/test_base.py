@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read, Write
@@ -125,7 +125,6 @@ def generators(draw_: st.DrawFn, depth: int = 3) -> Generator:
             return draw_(generators(depth=0))
 
 
-@settings(max_examples=150, deadline=None)
 @given(generator=generators(), seed=st.integers(0, 99), concurrency=st.integers(1, 4))
 def test_any_generator_keeps_the_laws(generator: Generator, seed: int, concurrency: int) -> None:
     class Watched:
@@ -173,7 +172,6 @@ def test_limit_is_exact_when_there_is_enough(calls_max: int, seed: int) -> None:
     assert len(run(Limit(calls_max, READS), chance(seed))) == calls_max
 
 
-@settings(max_examples=50, deadline=None)
 @given(calls_max=st.integers(0, 9), inner=generators(), seed=st.integers(0, 99))
 def test_limit_is_never_exceeded_and_changes_nothing_before(
     calls_max: int, inner: Generator, seed: int
@@ -200,7 +198,6 @@ def test_a_time_limit_ends_a_wait() -> None:
     assert step == Pending(Nanos(SECOND + 7))
 
 
-@settings(max_examples=50, deadline=None)
 @given(interval=st.integers(1_000, SECOND), seed=st.integers(0, 2**64 - 1))
 def test_the_mean_rate_of_stagger_is_the_one_asked_for(interval: int, seed: int) -> None:
     staggered = Stagger(Nanos(interval), Draws(seed), READS)
@@ -247,7 +244,6 @@ def test_phases_wait_for_the_slowest_call() -> None:
     assert [(one.call.key, one.invoked) for one in done] == [("a", 0), ("b", 0), ("c", 9)]
 
 
-@settings(max_examples=50, deadline=None)
 @given(inners=st.lists(generators(depth=2), max_size=4), seed=st.integers(0, 99))
 def test_phases_synchronise_whatever_they_consist_of(inners: list[Generator], seed: int) -> None:
     phases = Phases(

@@ -89,6 +89,7 @@ def test_the_lost_writes_of_the_worked_example_are_found_and_explained(tmp_path:
     assert f"--system {STORE / 'system.py'}" in done.stdout, "the command that runs it again"
 
 
+@pytest.mark.deep
 @pytest.mark.live
 def test_the_mended_example_is_valid_and_what_a_dead_node_is_asked_has_failed(
     tmp_path: Path,

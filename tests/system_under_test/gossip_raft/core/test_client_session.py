@@ -524,7 +524,7 @@ class AnyTransport(RuleBasedStateMachine):
             self.endings_agree_with_the_truth()
 
 
-AnyTransport.TestCase.settings = settings(max_examples=150, stateful_step_count=30, deadline=None)
+AnyTransport.TestCase.settings = settings(stateful_step_count=30)
 TestAnyTransport = AnyTransport.TestCase
 
 

@@ -377,14 +377,14 @@ async def survives(said: list[Message], source: str, peer: str | None) -> Status
             return node.status
 
 
-@settings(UNHURRIED, max_examples=40)
+@UNHURRIED
 @given(requests(*FROM_CLIENTS))
 def test_whatever_well_formed_clients_say_a_node_lives_on(said: list[Message]) -> None:
     status = asyncio.run(survives(said, "c", peer=None))
     assert status.term < 10  # A client's envelope may claim any term.
 
 
-@settings(UNHURRIED, max_examples=40)
+@UNHURRIED
 @given(requests(*FROM_PEERS))
 def test_whatever_well_formed_peers_say_a_node_lives_on(said: list[Message]) -> None:
     asyncio.run(survives(said, "n1", peer=NOBODY))

@@ -90,6 +90,7 @@ async def test_a_killed_follower_catches_up_by_a_snapshot_while_writes_go_on(
         assert len(list((tmp_path / node).glob("snapshot-*"))) == 1
 
 
+@pytest.mark.deep
 async def test_a_node_without_its_disk_rejoins_and_counts_again(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, timing=SMALL) as cluster:
         await write(cluster, 1, 40)

@@ -19,6 +19,7 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.names import Nanos
+from tests.sampling import deep_after
 from tests.system_under_test.gossip_raft.watched import (
     ELECTION_MAX_MS,
     HEARTBEAT_MS,
@@ -80,7 +81,7 @@ def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
         assert cluster.statuses()[cluster.leading()].term == term
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", deep_after(1, range(3)))
 def test_a_leader_that_gossips_with_one_at_a_time_keeps_its_majority(seed: int) -> None:
     # In a chain hardly any node pulls from the leader, so it hears the others by gossip only.
     cluster = WatchedCluster(15, seed, {"fanout": 1, "children_max": 1})
