@@ -56,7 +56,7 @@ very unlikely to be within 1 % of each other."""
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Patience:
-    """How long the cluster may take for each of its duties, in nanoseconds.
+    """The time that the cluster may take for each of its duties, in nanoseconds.
 
     Attributes:
         elect: The time for an undisturbed majority to have a leader.

@@ -126,7 +126,7 @@ def never() -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Budget:
-    """How much a check may cost before it must answer ``Inconclusive``.
+    """The most that a check may cost before it must answer ``Inconclusive``.
 
     Attributes:
         states_max: The most configurations that a search may keep.

@@ -77,7 +77,7 @@ IMPLIES: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "read-your-writes": (),
     }
 )
-"""For each model, the models that it implies directly; the rest follows by transitivity."""
+"""The models that each model implies directly; the rest follows by transitivity."""
 
 ALIASES: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -174,7 +174,7 @@ RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "writes-follow-reads-violation": ("writes-follow-reads",),
     }
 )
-"""For each anomaly, the weakest models that forbid it."""
+"""The weakest models that forbid each anomaly."""
 
 
 def model_named(name: str) -> str:

@@ -16,7 +16,7 @@ class PlannedFault:
     """One fault of a schedule, and what became of it.
 
     Attributes:
-        effect: Whether it took effect; ``None`` if that is unknown.
+        effect: True if it took effect; ``None`` if that is unknown.
         story: The fault and, if it took no effect, the reason: "fault 3 (kill the leader) left out:
             no node runs".
     """

@@ -20,7 +20,7 @@ _OK, _FAILED, _UNKNOWN = range(len(OUTCOMES))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
-    """How many operations were answered, failed, or have an unknown outcome."""
+    """The numbers of operations that were answered, failed, or have an unknown outcome."""
 
     ok: int
     failed: int

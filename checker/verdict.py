@@ -12,7 +12,7 @@ from hearsay.histories.quantities import counted_phrase
 
 
 class Cause(Enum):
-    """Why a check could not decide."""
+    """The reason why a check could not decide."""
 
     TIME_LIMIT = "time limit"
     MEMORY_LIMIT = "memory limit"
@@ -42,16 +42,16 @@ class Anomaly:
 
     Attributes:
         kind: Its name in the literature ("nonlinearizable", "election safety").
-        source: Where that is defined ("Herlihy & Wing 1990", "Raft, Figure 3").
+        source: The publication that defines it ("Herlihy & Wing 1990", "Raft, Figure 3").
         evidence: Indices of the operations that suffice to show it, ascending; empty if node events
             show it instead.
         explanation: One sentence for a person, naming processes, values and times.
         headline: The same in a few words, if ``explanation`` is too long for a title.
-        diagnosis: What went wrong inside the cluster, if the nodes' traces prove it.
+        diagnosis: The cause inside the cluster, if the nodes' traces prove it.
         details: Further lines: the events, the states that were possible.
-        at: When it became visible, in nanoseconds of the run.  If the checker does not set it,
-            ``moments.in_time`` does; it stays ``None`` if the time is unknown.
-        since: When the events that led to it began, if that is known.
+        at: The time at which it became visible, in nanoseconds of the run. If the checker does not
+            set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
+        since: The time at which the events that led to it began, if that is known.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
         order: The operations answered before the culprit, in an order that explains them; only the
@@ -83,10 +83,10 @@ class Observations:
     not count.
 
     Attributes:
-        used: How many were judged.
-        what: What they are, in the plural: "reads", "snapshots of all accounts".
-        left_out: Why other answers could not be used, and how many.  A reason is a plural, too:
-            "reads that answered nil".
+        used: The number of answers that were judged.
+        what: Their name, in the plural: "reads", "snapshots of all accounts".
+        left_out: The number of other answers that could not be used, by reason. A reason is a
+            plural, too: "reads that answered nil".
     """
 
     used: int
@@ -152,7 +152,7 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
 
     Args:
         found: All anomalies; the first ``SHOWN_MAX`` of each kind are kept, the others are counted.
-        observed: What the checker used, and what it left out.
+        observed: The answers that the checker used, and those that it left out.
         note: Further text for the verdict's note, such as "5 accounts".
     """
     if found:

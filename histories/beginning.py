@@ -175,7 +175,7 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 
     Args:
         history: Any history.
-        untouched: Whether to use only answers about objects that no call had changed by then.
+        untouched: If true, use only answers about objects that no call had changed by then.
     """
     seen = _Seen(untouched)
     moments = chain(
@@ -243,7 +243,7 @@ class _Seen:
         texts: The keys that are appended to.  No call ever writes their whole value.
         versioned: The keys for which a read returns a value with its version.
         sums: The increments of each counter.
-        certain: For each read of a counter, the sum of the increments that had ended when it began.
+        certain: The sum of the increments that had ended when each read of a counter began.
     """
 
     untouched: bool

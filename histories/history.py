@@ -191,7 +191,9 @@ def _require_laws(ops: Sequence[Op]) -> None:
         free_from[op.process] = op.completed
         if isinstance(op.outcome, Ok) and not answers_with(op.call, len(op.outcome.values)):
             raise _broken(
-                op, "values", f"has the wrong length for this call: {len(op.outcome.values)}"
+                op,
+                "values",
+                f"has the wrong number of values for this call: {len(op.outcome.values)}",
             )
 
 

@@ -37,7 +37,7 @@ class JournalWriter:
     last line can be torn.
 
     Raises:
-        UnwritableHistory: The file exists already or cannot be created (constructor), or a line
+        UnwritableHistory: The file already exists or cannot be created (constructor), or a line
             cannot be written (``write``).
     """
 

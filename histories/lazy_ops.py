@@ -50,7 +50,7 @@ _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
 _SOME_TXN: Final = SAMPLES[_TXN]
 _AT_ONCE: Final = 256
-"""How many ``Op`` objects ``__iter__`` builds at a time; batches are faster than single ones."""
+"""The number of ``Op`` objects that ``__iter__`` builds at a time, as batches are faster."""
 
 _MAKERS: Final[Mapping[str, Callable[[str, Any, Any], Call]]] = MappingProxyType(
     {
@@ -70,7 +70,7 @@ _MAKERS: Final[Mapping[str, Callable[[str, Any, Any], Call]]] = MappingProxyType
         "release": Release,
     }
 )
-"""For each function, a constructor of its call from the key, ``argument`` and ``expected``."""
+"""The constructor of each function's call from the key, ``argument`` and ``expected``."""
 _MAKER_OF: Final = tuple(map(_MAKERS.get, FUNCTIONS))
 
 

@@ -68,9 +68,9 @@ class TxnColumns:
             nothing if the answer is unknown, and also if it was nil, unless nil was written to that
             register.
         seen: Shape (s,), versions.
-        version_key: For each version, the index of its key.
+        version_key: The index of each version's key.
         keys: The names of the keys, in the order of first use.
-        values: For each version, its value or element.
+        values: The value or element of each version.
     """
 
     index: Int64s
@@ -94,7 +94,7 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
 
     Args:
         ops: Ascending by index.
-        lists: Whether reads answer lists of elements rather than single values.
+        lists: True if reads return lists of elements rather than single values.
 
     Raises:
         MalformedHistory: An operation is not a transaction, a step writes to a list or appends to a

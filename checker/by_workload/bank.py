@@ -32,7 +32,7 @@ class BankChecker:
 
     Attributes:
         total: The sum of all balances; ``None`` means the sum in the first snapshot.
-        may_owe: Whether balances may be negative.
+        may_owe: True if balances may be negative.
     """
 
     total: int | None = None

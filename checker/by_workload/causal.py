@@ -2,7 +2,7 @@
 
 The causal order is the transitive closure of the order of each process and of the write-read
 dependencies.  If every value is written only once to its key, a history is causally consistent
-exactly if this order has no cycle, every value read was written, and no read answers a value (or
+exactly if this order has no cycle, every value read was written, and no read returns a value (or
 none) that another write to its key had causally overwritten.
 """
 
@@ -71,13 +71,13 @@ class _Order:
 
     Attributes:
         ops: The operations.
-        process: For each operation, the number of its process.
-        place: For each operation, its position among those of its process, from 0.
-        before: For each operation, the previous one of its process, or ``_NOBODY``.
-        processes: For each process ID in the history, its number here, counted from 0.
+        process: The number of each operation's process.
+        place: The position of each operation among those of its process, from 0.
+        before: The previous operation of each operation's process, or ``_NOBODY``.
+        processes: The number of each process ID of the history, counted from 0.
         latest: The last operation of each process.
         writer: The write of each value to each key.
-        places: For each key and process, the places of its writes to that key, ascending.
+        places: The places of the writes to each key by each process, ascending.
         numbers: The operation at each place of each process.
     """
 

@@ -16,7 +16,7 @@ from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op
 
 _BITS_MAX: Final = 2**20
-"""For a target below this, ``_is_sum_of_some`` keeps the reachable sums in a bit mask."""
+"""The target below which ``_is_sum_of_some`` keeps the reachable sums in a bit mask."""
 
 
 @dataclass(frozen=True, slots=True)

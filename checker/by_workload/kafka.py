@@ -58,7 +58,7 @@ class KafkaChecker:
     """Check that no message is lost, duplicated, moved, reordered, or polled before it is sent.
 
     Attributes:
-        atomic: Whether the sends of two transactions must appear in the same order in every log.
+        atomic: True if the sends of two transactions must appear in the same order in every log.
             Kafka does not promise that.
 
     Cost: O(n log n) in messages sent and polled.

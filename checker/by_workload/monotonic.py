@@ -26,8 +26,8 @@ class MonotonicChecker:
     """Check that the numbers that clients see never decrease.  Nil is less than a positive number.
 
     1. No process sees a smaller value of a key, in a read or in the answer of an increment, than it
-       had seen before.  With ``realtime``, it sees no less than any process had seen in a call that
-       ended before this one began.
+       had seen before.  If ``realtime`` is set, it sees no less than any process had seen in a call
+       that ended before this one began.
     2. Reads of several keys can be put in one order in which no key shrinks.
 
     Cost: O(n log n).

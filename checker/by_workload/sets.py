@@ -97,8 +97,8 @@ class SetFullChecker:
     run ends while some nodes show the element and others do not, the verdict is inconclusive.
 
     Attributes:
-        linearizable: Whether stale elements are violations.  If they are not, or if there is a
-            worse violation, they are only counted.
+        linearizable: True if stale elements are violations. If they are not, or if there is a worse
+            violation, they are only counted.
     """
 
     linearizable: bool = False
@@ -225,7 +225,7 @@ def _is_back(element: _Element) -> bool:
 def _may_lag(element: _Element, history: History) -> bool:
     """Return whether a lagging node could explain why the element is missing.
 
-    That is so if the last read that saw it is a final read, and is not known to have gone to the
+    It could if the last read that saw it is a final read, and is not known to have gone to the
     same node as the last read that missed it.
     """
     seen = element.last_seen

@@ -44,7 +44,7 @@ class TotalQueueChecker:
     element.
 
     Attributes:
-        exactly_once: Whether an element must not come out more often than it was put in.
+        exactly_once: True if an element must not come out more often than it was put in.
     """
 
     exactly_once: bool = False

@@ -38,7 +38,7 @@ there is an error or it was written several times."""
 
 @dataclass(slots=True)
 class _Event:
-    """What is known of one event.  Events with the same value are the same event.
+    """The known facts about one event. Events with the same value are the same event.
 
     Attributes:
         value: The value that was written.

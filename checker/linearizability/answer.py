@@ -42,8 +42,8 @@ class Undecided:
     """The engine gave up, or it cannot judge such a history.
 
     Attributes:
-        reason: Why the engine cannot judge such a history.
-        cause: Which budget ran out, if one did.
+        reason: The reason why the engine cannot judge such a history.
+        cause: The budget that ran out, if one did.
         at: The operation (or row) whose completion was being explained when the search gave up.
         configurations: Number of configurations that the search had explored by then.
     """

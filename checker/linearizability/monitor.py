@@ -18,7 +18,7 @@ from hearsay.histories.notation import clock_for, describe_key, describe_op
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 
 _Event: TypeAlias = tuple[Nanos, bool, int]
-"""Time, whether it is a completion, and the op's index: at one instant invocations come first."""
+"""An event: (time, is a completion, op's index). So at equal times, invocations sort first."""
 
 
 @dataclass(slots=True)

@@ -68,7 +68,7 @@ MODELS: Final[Mapping[str, Callable[[Scalar], Model[Any]]]] = MappingProxyType(
         "unique-ids": _fixed(UniqueIds),
     }
 )
-"""From a model's name to its factory.
+"""The factory of each model, by its name.
 
 A factory takes the initial value (for a semaphore, its permits) or None.  It raises ValueError if
 the model cannot start with that.
@@ -91,7 +91,7 @@ FORMS: Final[Mapping[str, Form]] = MappingProxyType(
         "unique-ids": Identifiers(),
     }
 )
-"""How other tools write the histories of each model."""
+"""The form in which other tools write the histories of each model."""
 
 
 def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:

@@ -21,8 +21,8 @@ class Specification(Protocol[State]):
 
     ``step`` returns the state afterwards, a ``Choice`` of states, or why the answer cannot be
     given; ``outcome`` is None for an indeterminate call.  A specification may also have
-    ``name``, ``describe`` and ``observes_only``, as a ``Model`` does.  With all three it is a
-    ``Model``, whose ``step`` must not return a ``Choice``.
+    ``name``, ``describe`` and ``observes_only``, as a ``Model`` does.  An object that has all three
+    is a ``Model``, whose ``step`` must not return a ``Choice``.
     """
 
     @property

@@ -87,7 +87,7 @@ class KeyValueStore:
 
 
 class MultiRegister(KeyValueStore):
-    """Registers of which several can be read and written in one transaction."""
+    """A set of registers; one transaction can read and write several of them."""
 
     name = "multi-register"
 

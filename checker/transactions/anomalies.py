@@ -101,7 +101,7 @@ class Finding:
         kind: A key of ``hearsay.checker.consistency_models.RULES_OUT``.
         txns: The rows that show it.
         sentence: The explanation, in one sentence.
-        headline: What happened, for readers who do not know yet which transaction is T1.
+        headline: A summary for readers who do not know yet which transaction is T1.
         details: Further lines.
         steps: The cycle, if it is one; the last details then say why each step holds.
         alternatives: If two writes fit in neither order, the cycle that each order would create.
@@ -216,7 +216,7 @@ def vanishing(
     fractured = {(f.steps[-2], f.steps[-1].key): f for f in known if f.kind == "fractured-read"}
 
     for row in cyclic:
-        observed: dict[int, int] = {}  # For each writer seen so far, the key that showed it.
+        observed: dict[int, int] = {}  # The key that showed each writer seen so far.
         for m in words.micro_of(row):
             if columns.f[m] != READ:
                 continue

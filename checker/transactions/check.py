@@ -68,7 +68,7 @@ always between ``_TRIES_MIN`` and ``_TRIES_MAX``."""
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
-    """All that is known of a history, whatever model was asked for.
+    """Everything that is known of a history, whatever model was asked for.
 
     Attributes:
         inferred: The dependencies between its transactions.
@@ -78,9 +78,10 @@ class Judgement:
         ruled_out: The models that do not allow them, weakest first.
         strongest: The strongest models still possible.
         undecided: Kinds of anomalies whose search was given up.
-        answers: Per model, whether the transactions have the order that it demands. It covers the
-            models that were asked for, and others too if a small history breaks any model.
-        ambiguous: Why the dependencies are incomplete, in words; empty if they are complete.
+        answers: True for each model whose order the transactions have. It covers the models that
+            were asked for, and others too if a small history breaks any model.
+        ambiguous: The reason why the dependencies are incomplete, in words; empty if they are
+            complete.
     """
 
     inferred: Inferred
@@ -113,7 +114,8 @@ def check(
         workload: A key of ``WORKLOADS``.
         models: Names of ``hearsay.checker.consistency_models``, or aliases.
         budget: Only its deadline counts; a search that was given up is Inconclusive.
-        assumed: Whether each register by itself may be assumed to be sequential or linearizable.
+        assumed: The consistency that each register by itself may be assumed to have: sequential or
+            linearizable.
 
     Returns:
         ``Invalid`` with the anomalies that rule out one of the models. Its note says which models

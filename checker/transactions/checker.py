@@ -25,8 +25,8 @@ class HistoryKind:
     """A kind of transactional history.
 
     Attributes:
-        lists: Whether reads answer lists, and each write appends one element.
-        closed: Whether every write is in the history. If not, a value that nobody wrote is not an
+        lists: True if reads return lists, and each write appends one element.
+        closed: True if every write is in the history. If not, a value that nobody wrote is not an
             anomaly, since it may come from elsewhere.
     """
 
@@ -80,7 +80,7 @@ class TransactionChecker:
         )
 
     def judgement(self, history: History, budget: Budget) -> Judgement:
-        """Return all that is known of the history, not only the verdict."""
+        """Return everything that is known about the history, not only the verdict."""
         from hearsay.checker.transactions.check import judge  # noqa: PLC0415  See above.
         from hearsay.histories.txn_columns import to_txn_columns  # noqa: PLC0415  See above.
 

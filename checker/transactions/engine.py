@@ -13,7 +13,7 @@ from hearsay.checker.transactions.polygraph import execution_kernels, visibility
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
 
 COMPILED_FROM: Final = 200_000
-"""With fewer array elements to process, starting numba takes longer than the work itself."""
+"""The number of array elements below which starting numba takes longer than the work itself."""
 
 _PLAIN: Final = SimpleNamespace(
     **{
@@ -32,7 +32,7 @@ def engine(steps: int) -> Any:
     """Return a namespace with the kernels of all modules, plain or compiled.
 
     Args:
-        steps: Roughly how many array elements will be looked at.
+        steps: The approximate number of array elements that will be looked at.
     """
     if steps < COMPILED_FROM and not _compiled.cache_info().currsize:
         return _PLAIN

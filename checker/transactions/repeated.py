@@ -39,14 +39,14 @@ class Ambiguity:
 
     Attributes:
         columns: The history.
-        writer: Per version the micro-operation that wrote it, if only one did.
+        writer: The micro-operation that wrote each version, if only one did.
         place: Shape (r,), where these values are in ``columns.seen``.
         read: Shape (r,), the micro-operation that saw each.
         choice: Shape (r,), the number of the choice that decides who wrote each. All reads of a
             list share their choices, because they must agree on the order of its elements.
-        choices: Per choice the micro-operations to choose from, the likeliest first.
-        is_complete: Whether ``choices`` has all possible writers.
-        lists: Whether the writes are appends.
+        choices: The micro-operations of each choice, the likeliest first.
+        is_complete: True if ``choices`` has all possible writers.
+        lists: True if the writes are appends.
     """
 
     columns: TxnColumns

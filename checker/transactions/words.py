@@ -30,7 +30,7 @@ class Words:
 
     Args:
         inferred: The history and its dependencies.
-        lists: Whether reads answer lists.
+        lists: True if reads return lists.
     """
 
     def __init__(self, inferred: Inferred, *, lists: bool) -> None:

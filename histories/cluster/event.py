@@ -75,7 +75,7 @@ class FaultBegan(Struct, frozen=True, kw_only=True, tag_field="event", tag="faul
 class FaultEnded(Struct, frozen=True, kw_only=True, tag_field="event", tag="fault_ended"):
     """A fault is undone.
 
-    ``evidence`` says what it did ("dropped 812 bytes"); ``effect`` is whether it took effect,
+    ``evidence`` says what it did ("dropped 812 bytes"); ``effect`` is true if it took effect, and
     ``None`` if that is unknown.
     """
 

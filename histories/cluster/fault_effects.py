@@ -1,4 +1,4 @@
-"""What each kind of fault does to nodes and links, for use by checkers and reports.
+"""The effects of each kind of fault on nodes and links, for use by checkers and reports.
 
 A journal names a fault by its kind only.  Everything that depends on the kind (what may still be
 expected of the cluster, how the fault is coloured) is derived from the one table here.
@@ -11,7 +11,7 @@ from typing import Final
 
 
 class Effect(Flag):
-    """What a fault does while it holds, or leaves behind."""
+    """The effect that a fault has while it holds, or leaves behind."""
 
     NOTHING = 0
     """No known effect.  Histories of other tools have kinds of faults that are not listed here."""

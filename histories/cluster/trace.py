@@ -177,7 +177,7 @@ class SnapshotInstalled(TraceEvent, frozen=True, tag="snapshot_installed"):
 
 
 class MembershipChanged(TraceEvent, frozen=True, tag="membership_changed"):
-    """From here on the node counts the votes of ``voters``.
+    """The node counts the votes of ``voters`` from now on.
 
     ``index`` is the log entry that holds this configuration; after a truncation that is an earlier
     entry.  It is 0 for the configuration that the cluster began with.
@@ -188,7 +188,7 @@ class MembershipChanged(TraceEvent, frozen=True, tag="membership_changed"):
 
 
 class SourceChosen(TraceEvent, frozen=True, tag="source_chosen"):
-    """From here on, while it is a follower, the node pulls entries from ``source``.
+    """The node pulls entries from ``source`` from now on, while it is a follower.
 
     The event is for people: no invariant depends on it.
     """

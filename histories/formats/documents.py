@@ -24,7 +24,7 @@ _BRACKET: Final = re.compile(r"[\s,]*([\[(])")
 _CLOSING: Final = {"[": "]", "(": ")"}
 _BETWEEN_MAPS: Final = re.compile(r"\}[\s,]*(?:\#[\w.]+\s*)?\Z")
 _BETWEEN_MAX: Final = 200
-"""How many characters before an entry are searched for the end of the previous one."""
+"""The number of characters before an entry that are searched for the end of the previous one."""
 
 
 class Chunk(NamedTuple):

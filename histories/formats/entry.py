@@ -27,9 +27,9 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
         f: The name of the function, "" if the file gives none.
         value: The argument or the answer.
         key: The key of the object, if the entry has a separate field for it.
-        error: Why the call did not end "ok", in words; "" if the file does not say.
+        error: The reason why the call did not end "ok", in words; "" if the file does not say.
         time: Nanoseconds, if the file has times.
-        final: Whether this is marked as a final read, made after all faults were healed.
+        final: True if this is marked as a final read, made after all faults were healed.
     """
 
     number: int

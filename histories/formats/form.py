@@ -81,7 +81,7 @@ class Form(Protocol):
 
         Args:
             entries: All entries of the file.
-            nil_is_absent: Whether a read of nil means that the key was absent.  Otherwise nil means
+            nil_is_absent: True if a read of nil means that the key was absent. Otherwise nil means
                 an unknown value, as in Knossos, and the read is left out.
         """
 

@@ -37,8 +37,8 @@ class LogFile:
     """A file with one entry per line.
 
     Attributes:
-        logged: Whether each line begins with what a logger writes before its message.
-        mixed: Whether other lines appear between entries.
+        logged: True if each line begins with what a logger writes before its message.
+        mixed: True if other lines appear between entries.
     """
 
     source: TextFile
@@ -86,7 +86,7 @@ class LogFile:
         return re.compile((_LOGGED if self.logged else r"\s*") + _ENTRY)
 
     def _parts(self, number: int, line: str) -> re.Match[str] | None:
-        """Match a line as an entry; ``None`` if it is to be skipped.  Raises MalformedHistory."""
+        """Match a line as an entry; ``None`` if it must be skipped.  Raises MalformedHistory."""
         parts = self._pattern.fullmatch(line)
         if parts is None and line.strip() and not self.mixed:
             raise self.source.broken(

@@ -62,7 +62,7 @@ def faults_of(
     Args:
         nemesis: The entries of the nemesis, in the order of the file.
         clients: The entries of the clients, in the order of the file.  If empty, so is the result.
-        times: When the clients' entries happened.
+        times: The times of the clients' entries.
     """
     if not clients:
         return ()

@@ -48,7 +48,7 @@ def assemble(
         form: Says what the entries mean.
         nemesis: The entries of the nemesis, which become faults.
         nil_is_absent: See ``Form.suited_to``.
-        in_order: Whether the entries are roughly in the order in which they happened.
+        in_order: True if the entries are roughly in the order in which they happened.
 
     Raises:
         Unreadable: The entries of a process are out of order, or an entry does not fit the form.

@@ -48,7 +48,7 @@ class Reading:
         left_out: The reasons why entries or operations were left out, each with a count.
         torn: Describes the unfinished last line of a journal, if there is one.
         times: A sentence about how the times of the file were changed; "" if they were not.
-        timed: Whether the times are those of the file.  Otherwise they only give an order.
+        timed: True if the times are those of the file. Otherwise they only give an order.
         events: A journal's events, such as faults.  Invocations and completions may be omitted.
     """
 
@@ -146,7 +146,7 @@ _BEGINNINGS: Final = tuple(
         ("notation", r"process |#|\d"),
     )
 )
-"""How the files of each format begin; the first pattern that matches decides."""
+"""The pattern with which the files of each format begin; the first pattern that matches decides."""
 
 
 def _journal(source: TextFile, progress: Progress) -> Reading:

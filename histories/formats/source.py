@@ -14,14 +14,14 @@ from typing import IO, Final, NamedTuple, TypeAlias, cast
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 
 PIECE: Final = 2**20
-"""How many bytes are read at a time."""
+"""The number of bytes that are read at a time."""
 
 VALUE_MAX: Final = 2**24
-"""How many characters a line or an entry may have, so that no file can fill the memory."""
+"""The most characters that a line or an entry may have, so that no file can fill the memory."""
 
 _GZIP: Final = b"\x1f\x8b"
 _PACKED_TIMES: Final = 8
-"""How many times larger most compressed histories become when they are unpacked."""
+"""The factor by which most compressed histories grow when they are unpacked."""
 
 _UNPACKED_FREE: Final = 2**28
 _UNPACKED_TIMES: Final = 200

@@ -37,7 +37,7 @@ class Times:
 
     Attributes:
         of: Nanoseconds from 0 on, one for each entry.
-        measured: Whether they are the times of the file.  Otherwise they only give the order.
+        measured: True if they are the times of the file. Otherwise they only give the order.
         note: A sentence about how the times were changed, or "".
     """
 

@@ -255,8 +255,9 @@ class _Overwriters:
     def __init__(self, certain: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
         self._completed: list[Nanos] = []
         self._best: list[tuple[Nanos, Hashable, Nanos]] = []
-        """For each prefix of these operations: the latest invocation time, the value that this op
-        installed, and the latest invocation time among the ops that installed other values."""
+        """One triple for each prefix of these operations: the latest invocation time, the value
+        that this op installed, and the latest invocation time among the ops that installed other
+        values."""
         latest, value, runner_up = _NEVER, None, _NEVER
         for completed, invoked, installed in sorted(certain, key=lambda each: each[:2]):
             if installed == value:

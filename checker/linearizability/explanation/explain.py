@@ -85,7 +85,7 @@ def explain(
     Args:
         key: The name of the key.
         part: All operations on the key.
-        stuck: Where its search got stuck, if it was searched.
+        stuck: The point at which its search got stuck, if it was searched.
         model: The sequential specification of the object.
         budget: Bounds each search that the explanation needs, not their sum.
         within: A subset of the ops that already proves the violation, if one is known.

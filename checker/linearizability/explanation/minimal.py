@@ -155,7 +155,7 @@ class _Oracle(Generic[State]):
         self._is_hard = self._refuter is not None
         self._columns: Columns | None = None
         self.left_open = False
-        """Whether some part was too hard to judge."""
+        """True if some part was too hard to judge."""
         self._work = 0
 
     def is_bad(self, positions: Sequence[int]) -> bool:
@@ -223,7 +223,7 @@ class Reduction:
 
     Args:
         ops: All operations, which together have no linearization.
-        sources: For each position, the positions that its op depends on: see ``dependencies``.
+        sources: The positions that the op at each position depends on: see ``dependencies``.
         oracle: Judges parts of these ops.
     """
 

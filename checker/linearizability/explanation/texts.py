@@ -16,7 +16,7 @@ def tell_of_texts(
 ) -> tuple[Told, list[Op]] | None:
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
-    A text begins with the value of the last write, and contains all that was appended since.
+    A text begins with the value of the last write, and contains everything that was appended since.
     Consider the writes whose value is a prefix of the text read.  The read is stale if it misses a
     write or append that began after all of them had ended, and ended before the read began.
 

@@ -77,7 +77,7 @@ class Rows:
     def of(cls, columns: Columns) -> Rows:
         """Return the operations of ``columns``, sorted by key and then by invocation time.
 
-        Cost: O(n) if they have one key and are sorted already, else O(n log n).
+        Cost: O(n) if they have one key and are already sorted, else O(n log n).
         """
         count = max(len(columns.keys), 1)
         row = np.arange(columns.invoked.size, dtype=np.int64)

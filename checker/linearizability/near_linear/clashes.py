@@ -85,7 +85,7 @@ def _within(
     ends = by_invocation[np.unique(sees[by_invocation], return_index=True)[1]]
     order = np.argsort(completed[begins], kind="stable")
     begins, ends, seen = begins[order], ends[order], seen[order]
-    # Of all stretches that begin no later than each one, ``longest`` is the one that ends last.
+    # ``longest`` is the last to end among the stretches that begin no later than each one.
     until = invoked[ends]
     latest = np.maximum.accumulate(until)
     longest = np.maximum.accumulate(np.where(until == latest, np.arange(until.size), 0))

@@ -4,7 +4,7 @@ Sums only grow, so operations that return the sum are ordered by it. Between nei
 may be a gap, which must be filled by increments that did not return a sum. The gaps are filled in
 order, each with the increments that ended first.
 
-Example: reads answer 0 in [1, 2], 1 in [4, 5] and 2 in [6, 7]; two increments by 1 do not return
+Example: reads return 0 in [1, 2], 1 in [4, 5] and 2 in [6, 7]; two increments by 1 do not return
 their sums, one in [0, 3] and one in [0, 9]. The one that ended first fills the gap from 0 to 1, and
 the other one the gap from 1 to 2.
 """
@@ -304,9 +304,9 @@ def _fill(  # type: ignore[no-untyped-def]
     Record the assignment in ``level``. Return ``_FINE``, or the code for why none was found.
     """
     gaps = sums.size
-    # Per gap, the last invocation among all that comes before, and the first completion among all
-    # that comes after. An increment fits in if it ended no earlier than that invocation and began
-    # no later than that completion.
+    # Each gap gets the last invocation among the operations before it, and the first completion
+    # among those after it. An increment fits in if it ended no earlier than that invocation and
+    # began no later than that completion.
     begun = np.full(gaps, START, dtype=np.int64)
     ended = np.full(gaps, FOREVER, dtype=np.int64)
     time = START

@@ -127,7 +127,7 @@ class Numbers:
 
 
 def is_plain(kinds: set[type]) -> bool:
-    """Return whether ``==`` never confuses values of these types, as it does 1, True and 1.0."""
+    """Return whether ``==`` tells values of these types apart; it confuses 1, True and 1.0."""
     return len(kinds & {bool, int, float}) <= 1
 
 

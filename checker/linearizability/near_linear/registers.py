@@ -61,10 +61,10 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     violations (``clash``).
 
     Correctness: An operation that saw a value follows the one that installed it, without another
-    installation in between. A compare-and-set follows all that saw the value it replaced. So the
-    operations on values that are linked by compare-and-sets form one block, and their order within
-    it is known, except among reads of one value. That order must not contradict real time, which
-    one pass checks by keeping the latest invocation so far.
+    installation in between. A compare-and-set follows all operations that saw the value it
+    replaced. So the operations on values that are linked by compare-and-sets form one block, and
+    their order within it is known, except among reads of one value. That order must not contradict
+    real time, which one pass checks by keeping the latest invocation so far.
 
     Let a block have the first completion f and the last invocation s. It must precede another one,
     with f' and s', if f < s'. Take a shortest cycle of that relation, and in it the block with the

@@ -4,7 +4,7 @@ There are two kinds of histories. If nothing was removed, the set only grows: ea
 read contains those before, and additions belong between them. If no set was read whole, each
 element is an object of its own.
 
-Example of the first kind: 1 is added in [0, 1] and 2 in [2, 5]; reads answer {2} in [3, 4] and {1,
+Example of the first kind: 1 is added in [0, 1] and 2 in [2, 5]; reads return {2} in [3, 4] and {1,
 2} in [6, 7]. So 1 was added after the first read, although its addition had ended before that read
 began.
 """

@@ -220,7 +220,7 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
     early = tree_of(-items[PUT_FROM])
     bottoms = tree_of(np.full(many, START, dtype=np.int64))
     following = np.arange(many + 1)
-    # What is left to do, last first: arrange a piece (its bounds), or take out an item (and -1).
+    # The remaining tasks, last first: arrange a piece (its bounds), or take out an item (and -1).
     work = np.empty((many + 2, 2), dtype=np.int64)
     work[0, 0], work[0, 1], todo = 0, many, 1
     count, depth = 0, 0

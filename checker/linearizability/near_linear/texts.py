@@ -49,7 +49,7 @@ class _Made(NamedTuple):
 
 
 class _Calls(NamedTuple):
-    """Per row: the kind of its call, its outcome, and the number of the text given or answered."""
+    """The columns of a history: kind of call, outcome, and number of the text given or answered."""
 
     kind: list[int]
     outcome: list[int]

@@ -4,8 +4,8 @@ Two operations touch if one begins at the very moment at which the other ends. S
 not precede each other, although one process ran both. ``spread`` replaces times by ranks that
 differ wherever the order of a process demands it.
 
-Example: a process writes 1 in [0, 5] and then reads nil in [5, 9]. By these times the read may
-come first. By their ranks, [1, 2] and [3, 4], it may not.
+Example: a process writes 1 in [0, 5] and then reads nil in [5, 9]. These times allow the read to
+come first. Their ranks, [1, 2] and [3, 4], do not.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ rules keep the set small:
    indeterminate operations of each kind were *used*.  So memory is O(window), where the window
    is what is open at one time, and not O(n).
 2. Observers are linearized as soon as the state agrees with their answer.  Nothing is lost: they
-   change no state, and everything before them is linearized already.
+   change no state, and everything before them is already linearized.
 3. Indeterminate operations with equal calls are interchangeable, so they are counted.  One that
    would not change the state is not used.
 4. Take two configurations with the same state and mutators done.  If the *owed* and *used*
@@ -63,9 +63,9 @@ class Counted:
     operation must have reinstalled it.
 
     Attributes:
-        others: For each appearance, an operation that had found another value before; None if the
-            object began with another value.
-        seers: For each appearance, an operation that found the value after that.
+        others: An operation that had found another value before each appearance; None if the object
+            began with another value.
+        seers: An operation that found the value after each appearance.
         bringers: All operations that may have installed the value: fewer than its appearances.
     """
 
@@ -80,7 +80,7 @@ class Counted:
 
 
 class Stretch(Protocol):
-    """The operations of a time interval that have no linearization from any initial value.
+    """A time interval whose operations have no linearization, whatever the initial value.
 
     An operation that was open when the stretch began may have taken effect before it or within.
     """
@@ -105,12 +105,13 @@ class Stuck(NotLinearizable):
     """A search's proof of a violation: no configuration was left when ``op`` returned.
 
     Attributes:
-        op: Where the search stopped.  With look-ahead, the impossible answer may be a later one.
+        op: The operation at which the search stopped. If it looked ahead, the impossible answer may
+            be a later one.
         explained: Number of operations that had completed before ``op``.
         dead_ends: One for each state that was possible at that moment.
         counted: The proof by counting, if that is how it was found.
         nearby: A stretch of time that is impossible by itself, if that is how it was found.
-        all_ends: Whether ``dead_ends`` covers all states that were possible.
+        all_ends: True if ``dead_ends`` covers all states that were possible.
     """
 
     op: Op
@@ -150,9 +151,9 @@ def search(
         model: The sequential specification of the object.
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
-        traced: Whether to record the linearization, which takes O(n) memory instead of O(window).
-        looks_ahead: Whether to use later answers, which is much faster.  If so, ``Stuck.op`` is
-            merely where the search noticed the violation; otherwise it is the first completion that
+        traced: If true, record the linearization, which takes O(n) memory instead of O(window).
+        looks_ahead: If true, use later answers, which is much faster. ``Stuck.op`` is then merely
+            where the search noticed the violation; otherwise it is the first completion that
             nothing explains.
 
     Cost: exponential in the number of mutators open at once, linear in the history.
@@ -254,7 +255,7 @@ class _Entry:
 
 _Where = TypeVar("_Where", bound=Hashable)
 _Frontier: TypeAlias = dict[tuple[_Where, int], list[_Entry]]
-"""From (state, bits of the open mutators that took effect) to the least entries."""
+"""The least entries for each pair of a state and the bits of open mutators that took effect."""
 
 
 @dataclass(slots=True)
@@ -299,11 +300,11 @@ class _Search(Generic[State]):
         self._mutators: dict[int, Op] = {}
         self._observers: int = 0
         self._tied = tied
-        """Whether some process may call at the very instant at which its previous op completes."""
+        """True if some process may call at the very instant at which its previous op completes."""
         self._after: dict[int, int] = {}
-        """From an op's bit to the bit of the same process's previous op, where both are open."""
+        """Maps an op's bit to the bit of the same process's previous op, where both are open."""
         self._bits: dict[int, int] = {}
-        """From an op's index to its bit."""
+        """The bit of each op, by its index."""
         self._kinds: dict[Hashable, _Kind] = {}
         self._guards = 0
 

@@ -46,9 +46,9 @@ class WeakerChecker:
 
     Attributes:
         model: The sequential specification of every object.
-        condition: What to check.
+        condition: The consistency condition to check.
         staleness_max_ns: The bound of ``BOUNDED_STALENESS``.
-        timed: Whether the history has real times, and not only an order.  Without real times nobody
+        timed: True if the history has real times, and not only an order. Without real times nobody
             knows how stale a read was.
     """
 

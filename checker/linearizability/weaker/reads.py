@@ -28,7 +28,7 @@ from hearsay.histories.quantities import describe_duration
 
 _START: Final = Nanos(-1)
 _SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
-"""Where a condition is defined, by the kind of its anomaly; all others are in Lamport 1986."""
+"""The papers that define conditions, by kind of anomaly; all others are in Lamport 1986."""
 
 Judge = Callable[["RegisterWrites", Op], str | None]
 """Returns why a read is wrong, ``None`` if it is right, or ``UNJUDGED``."""
@@ -93,7 +93,7 @@ class RegisterWrites:
 
 
 UNJUDGED: Final = ""
-"""What a ``Judge`` returns for a read that the condition allows to see any value."""
+"""The result of a ``Judge`` for a read that the condition allows to see any value."""
 
 
 def regular(writes: RegisterWrites, op: Op) -> str | None:

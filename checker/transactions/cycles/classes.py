@@ -50,11 +50,11 @@ class CycleClass:
     Attributes:
         name: The name of the anomaly.
         first: The kind of edge to begin with; the automaton is then in state 0.
-        steps: Per state, the next state for each kind of edge; kinds that are missing are
+        steps: The next state for each state and kind of edge; kinds that are missing are forbidden.
+        extra: The next state of each state for process and realtime edges, -1 if they are
             forbidden.
-        extra: Per state, the next state for process and realtime edges, -1 if they are forbidden.
         accepts: The states in which the walk may end where it began.
-        per_key: Whether ww edges on the key of the first edge count as a kind of their own,
+        per_key: True if ww edges on the key of the first edge count as a kind of their own,
             ``SAME_KEY``.
     """
 

@@ -1,9 +1,9 @@
 """Find the cycles of a dependency graph, one class of anomalies after the other.
 
-Whether the graph has a cycle of one of Adya's classes is decided by linear tests, never by
-enumeration: they look for strongly connected components of the graph restricted to some kinds of
-edges, or of a layered graph. Only then does a search look for a short cycle. It goes breadth first
-over pairs of node and state, so it never repeats work, as a search over paths would.
+Linear tests, never enumeration, decide whether the graph has a cycle of one of Adya's classes: they
+look for strongly connected components of the graph restricted to some kinds of edges, or of a
+layered graph. Only then does a search look for a short cycle. It goes breadth first over pairs of
+node and state, so it never repeats work, as a search over paths would.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
 
 _SEARCHES: Final = 50
-"""Roughly how often all searches together go through the cyclic part of a graph."""
+"""The approximate number of passes that all searches make over the cyclic part of a graph."""
 
 _WORK_MAX: Final = 30
 """The work allowed for finding shorter or further cycles of a proven anomaly, measured in passes
@@ -92,7 +92,7 @@ def find_cycles(
 
     Args:
         graph: The dependencies, with process and realtime edges.
-        cyclic: Which of its edges are on cycles.
+        cyclic: The marks of the edges that are on cycles.
         update_txns: Shape (txns,), 1 for each transaction that writes.
         known: Anomalies that the history is known to have.
         wanted: The models that were asked for. Anomalies that none of them forbids get only one
@@ -280,7 +280,7 @@ class _Hunt:
             edges, work = self._shortest(kind, EXTRAS[suffix], first, avoid, (enough, give_up))
             if not edges:
                 # A search for one of Adya's classes ends early only after a worse one was found,
-                # which rules out all that this one would.
+                # which rules out every model that this one would.
                 if not seen and work >= give_up and kind not in _ADYA:
                     self.undecided.append(kind.name)
                 return

@@ -22,10 +22,10 @@ class WriteIndex:
     """The writes of a history, by version and by micro-operation.
 
     Attributes:
-        txn_of: Per micro-operation its transaction.
-        writer: Per version the micro-operation that wrote it, or -1.
-        final: Per micro-operation 1 if it is the last write of its transaction to the key.
-        repeated: Per version 1 if more than one micro-operation may have written it.
+        txn_of: The transaction of each micro-operation.
+        writer: The micro-operation that wrote each version, or -1.
+        final: 1 for each micro-operation that is the last write of its transaction to the key.
+        repeated: 1 for each version that more than one micro-operation may have written.
     """
 
     txn_of: Int32s
@@ -55,15 +55,15 @@ class Inferred:
     Attributes:
         columns: The history.
         writes: The writes of that history.
-        longest: Per key the read that saw the longest list, or -1; not used for registers.
-        position: Per version its place in that list, or -1.
-        committed: Per transaction, whether it certainly took effect.
-        external: Per micro-operation, whether it is a read of a key that its transaction had not
+        longest: The read that saw the longest list of each key, or -1; not used for registers.
+        position: The place of each version in that list, or -1.
+        committed: True for each transaction that certainly took effect.
+        external: True for each micro-operation that reads a key that its transaction had not
             written.
-        problem: Per micro-operation what is wrong with it, as bits such as ``kernels.GARBAGE``.
-        unordered: Per key, whether reads contradict each other about the order of its versions, or
-            leave it open.
-        dirty: Per key a version of a failed transaction that others built upon, or -1.
+        problem: The problems of each micro-operation, as bits such as ``kernels.GARBAGE``.
+        unordered: True for each key whose reads contradict each other about the order of its
+            versions, or leave it open.
+        dirty: A version of each key that a failed transaction wrote and others built upon, or -1.
         lost: The lost updates.
         cyclic: The keys whose version order has a cycle.
         graph: The ww, wr and rw dependencies.
@@ -190,7 +190,7 @@ class Fans:
         source_slot, source_txn, source_kind: The slot and transaction of each source, and the kind
             of its dependencies.
         target_slot, target_txn: The slot and transaction of each target, without duplicates.
-        slot_key: Per slot, the key that it is about.
+        slot_key: The key of each slot.
     """
 
     source_slot: Int32s

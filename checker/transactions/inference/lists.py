@@ -2,7 +2,7 @@
 
 A read shows all versions up to the one that it saw, and their order (Kingsbury & Alvaro 2020,
 sections 4 and 5). In addition, an acknowledged append that no read of its key saw comes after all
-that were seen.
+appends that were seen.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 Each value is written once, so a read names the write that it saw. Two things are known about the
 order of a key's versions: the initial state comes first, and what a transaction writes follows
 what it had read of that key. (Otherwise there would be a cycle of wr and ww, so this holds at read
-committed and above.) ``KeyAssumptions`` add the order in which a process, or everybody, saw the
-versions.
+committed and above.) ``KeyAssumptions`` add the order in which one process, or all processes, saw
+the versions.
 """
 
 from __future__ import annotations

@@ -85,7 +85,7 @@ class Orders:
         inferred: The history.
         graph: Its dependencies, with process and realtime edges.
         budget: Once it is exhausted, the answer is TOO_LONG or TOO_LARGE.
-        lists: Whether reads answer lists.
+        lists: True if reads return lists.
         broken: Models that the history is already known to violate.
 
     Attributes:

@@ -30,12 +30,13 @@ class Executable(NamedTuple):
     """The transactions to execute; names are as in ``problem.Polygraph`` and ``problem.Accesses``.
 
     Attributes:
-        after_from, after: Per node, the nodes that come after it.
-        before_from, before: Per node, the nodes that come before it.
-        txn_of, moment: Per node its transaction, or -1, and whether it begins or commits there.
-        rank, node_at: Per node its place in the order that is tried first, and per place the node.
-        read_from, read: Per transaction the keys (not the entries) that it read.
-        touch_from, touch: Per transaction the keys that it read or wrote.
+        after_from, after: The nodes that come after each node.
+        before_from, before: The nodes that come before each node.
+        txn_of, moment: The transaction of each node, or -1, and whether it begins or commits there.
+        rank, node_at: The place of each node in the order that is tried first, and the node at each
+            place.
+        read_from, read: The keys (not the entries) that each transaction read.
+        touch_from, touch: The keys that each transaction read or wrote.
     """
 
     after_from: Array
@@ -66,20 +67,20 @@ class State(NamedTuple):
     Attributes:
         count: Four numbers. CURSOR: no node of a lower rank is ready; DONE, BLOCKED: how many
             nodes were executed, and are blocked; LINKS: how many links were learned.
-        degree: Per node, how many nodes before it are still to be executed.
-        ready: Per rank, whether the node can be executed.
-        place: Per node, when it was executed, or -1.
+        degree: The number of nodes before each node that are still to be executed.
+        ready: True for each rank whose node can be executed.
+        place: The step at which each node was executed, or -1.
         log: The nodes as they were executed.
         blocked: The nodes whose predecessors are executed, but which must wait to write a key.
-        obstacle: Per node the key that blocks it, or -1.
-        current: Per key the current entry.
-        previous: Per entry the one that it replaced.
-        waiting: Per key, how many transactions have yet to read the current entry.
-        holder: Per key the transaction that began and is yet to write it, or -1.
+        obstacle: The key that blocks each node, or -1.
+        current: The current entry of each key.
+        previous: The entry that each entry replaced.
+        waiting: The number of transactions that have yet to read the current entry of each key.
+        holder: The transaction that began and is yet to write each key, or -1.
         link: Shape (links, 2): which node must come before which, as was learned.
-        link_after, link_before: Per node the last link that begins, or ends, there, or -1.
-        next_after, next_before: Per link, the link before it that begins, or ends, at the
-            same node, or -1.
+        link_after, link_before: The last link that begins, or ends, at each node, or -1.
+        next_after, next_before: The link before each link that begins, or ends, at the same node,
+            or -1.
     """
 
     count: Array
@@ -178,7 +179,7 @@ def circle(
 
     Args:
         most: After this many nodes the search ends without finding anything.
-        asker: Per node the one that waits for it; must hold -1.
+        asker: The node that waits for each node; must hold -1.
         queue, found: Room for nodes.
     """
     queue[0] = u

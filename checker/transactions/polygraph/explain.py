@@ -88,7 +88,7 @@ class Reasons:
         inferred: The history.
         words: Describes its transactions.
         by, without: The order that is demanded, as in ``decide.Demand``.
-        lists: Whether reads answer lists.
+        lists: True if reads return lists.
     """
 
     def __init__(
@@ -149,7 +149,7 @@ class Reasons:
             if seen is not None and reader != seen.writer:
                 self._readers.setdefault(seen, []).append(reader)
                 self._take_read(seen.writer, reader, key)
-        graph = self._inferred.graph  # It also has the reads that follow an own append.
+        graph = self._inferred.graph  # It also has reads that follow the reader's own append.
         for at in np.flatnonzero(graph.kind == WR):
             self._take_read(int(graph.src[at]), int(graph.dst[at]), int(graph.key[at]))
 

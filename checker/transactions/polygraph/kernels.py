@@ -19,7 +19,7 @@ Array = Any
 NOTHING: Final = 0
 WRITES: Final = 1
 ALL: Final = 2
-"""What a model requires to be totally ordered: nothing, the writes, or all transactions."""
+"""The parts that a model may require to be totally ordered: none, writes, or all transactions."""
 
 
 def sort(start: Array, order: Array, dst: Array, degree: Array, sequence: Array) -> int:
@@ -177,9 +177,10 @@ def deduce(
 
     Args:
         entries: The entries to look at, ascending.
-        place: Per transaction the index of its first row in ``order``, or -1 if it is left out.
+        place: The index of each transaction's first row in ``order``, or -1 if it is left out.
         moments: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
-        ordered: What must be totally ordered: ``ALL`` transactions, ``WRITES``, or ``NOTHING``.
+        ordered: The part that must be totally ordered: ``ALL`` transactions, ``WRITES``, or
+            ``NOTHING``.
         known: ``known[u, v]`` is 1 if v must see u's writes; for ``ALL``, this is ``order`` itself.
     """
     added = 0

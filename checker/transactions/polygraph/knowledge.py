@@ -38,10 +38,11 @@ class SessionChains:
 
     Attributes:
         count: Number of chains.
-        chain: Per transaction its chain; the initial state comes last and is in a chain of its own.
-        place: Per transaction its place in the chain, from 1 on.
-        previous: Per transaction the one before it in the chain, or -1.
-        are_processes: Whether each chain has the transactions of only one process.
+        chain: The chain of each transaction; the initial state comes last and is in a chain of its
+            own.
+        place: The place of each transaction in its chain, from 1 on.
+        previous: The predecessor of each transaction in its chain, or -1.
+        are_processes: True if each chain has the transactions of only one process.
     """
 
     count: int
@@ -180,8 +181,8 @@ def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) ->
 
     Args:
         accesses: The reads and writes of the transactions.
-        process: Per transaction its process, if it also knew of the earlier transactions of that
-            process.
+        process: The process of each transaction, if it also knew of the earlier transactions of
+            that process.
         run: The kernels.
     """
     key, txns = accesses.key, accesses.txns

@@ -23,7 +23,7 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""Roughly how many subsets of a history are checked; used to decide whether to start numba."""
+"""The approximate number of subsets that are checked; it decides whether to start numba."""
 
 _FOLLOWED_MAX: Final = 6
 """A person can follow a proof with this many transactions."""
@@ -54,7 +54,7 @@ def no_order(
         words: Describes its transactions.
         infer: The function that inferred its dependencies.
         budget: Its deadline ends the search for fewer transactions.
-        lists: Whether reads answer lists.
+        lists: True if reads return lists.
     """
 
     def part(rows: tuple[int, ...]) -> Inferred:
@@ -104,7 +104,7 @@ def no_order(
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return a small set of transactions for which ``fails`` is true, searching ``near`` first.
 
-    Which ones are found depends on the order in which they are tried. If more than
+    The result depends on the order in which they are tried. If more than
     ``_FOLLOWED_MAX`` are found, the surrounding transactions are tried, too, in several other
     orders.
     """

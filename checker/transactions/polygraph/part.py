@@ -21,7 +21,7 @@ def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: boo
         columns: The whole history.
         writes: The writes of that history.
         rows: The transactions, ascending.
-        lists: Whether reads answer lists.
+        lists: True if reads return lists.
     """
     kept = np.zeros(len(columns.index), dtype=np.bool_)
     kept[rows] = True

@@ -32,9 +32,9 @@ class Accesses:
         key: Shape (e,), the key of each entry.
         placed: Shape (e,), whether a read of a list reveals the entry's position. A key's other
             entries come after its placed ones.
-        reader_from, reader: Per entry the other transactions that read it.
-        write_from, write: Per transaction the entries that it wrote, ascending.
-        read_from, read: Per transaction the entries of others that it read, ascending.
+        reader_from, reader: The other transactions that read each entry.
+        write_from, write: The entries that each transaction wrote, ascending.
+        read_from, read: The entries of others that each transaction read, ascending.
     """
 
     txns: int
@@ -58,9 +58,10 @@ class Polygraph:
     Attributes:
         nodes: Number of moments and auxiliary nodes.
         moments: Number of moments; these are the first nodes.
-        begin, commit: Per transaction its nodes: two under snapshot isolation, otherwise the same.
+        begin, commit: The nodes of each transaction: two under snapshot isolation, otherwise the
+            same.
         src, dst: Shape (edges,), the order that is known.
-        priority: Per node, roughly when it happened.
+        priority: The approximate time of each node.
     """
 
     accesses: Accesses
@@ -165,7 +166,7 @@ def polygraph_of(
         graph: Its dependencies, with process and realtime edges.
         accesses: The reads and writes of its transactions.
         without: The kinds of edges to ignore.
-        is_snapshot: Whether a transaction may read at one moment and write at another.
+        is_snapshot: True if a transaction may read at one moment and write at another.
     """
     counts = ~is_of_kinds(graph.kind, without)
     # Keep edges out of auxiliary nodes only for the few keys that have a kept edge into one.

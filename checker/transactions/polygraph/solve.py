@@ -27,7 +27,7 @@ _ROOM: Final = 1024
 
 
 class Solution(Enum):
-    """Whether there is an order that explains all reads."""
+    """The answer to the question whether some order explains all reads."""
 
     ORDER = "there is one"
     NO_ORDER = "there is none"

@@ -1,8 +1,8 @@
 """Decide read atomic and causal consistency: did a transaction miss a write that it knew of?
 
 A transaction knows of the transactions whose writes it read. Under causal consistency it also knows
-of everything that those knew of. With sessions it also knows of the earlier transactions of its
-process.
+of everything that those knew of. If sessions count, it also knows of the earlier transactions of
+its process.
 
 Example: transactions 0 and 1 both write x and y; transaction 2 reads x from 0 and y from 1, so it
 knows of both. As it saw the x of 0, 1 wrote x first; as it saw the y of 1, 0 wrote y first. No
@@ -59,10 +59,10 @@ def knows_no_better(
         graph: The dependencies, for the order of processes.
         inferred: The history, for its clients.
         budget: Its deadline ends the work.
-        causal: Whether "knows of" is transitive.
-        sessions: Whether a transaction knows of the earlier ones of its process.
-        converges: Whether all processes must agree on one order of the writes.
-        lists: Whether reads answer lists.
+        causal: True if "knows of" is transitive.
+        sessions: True if a transaction knows of the earlier ones of its process.
+        converges: True if all processes must agree on one order of the writes.
+        lists: True if reads return lists.
 
     Cost: O(n log n), times the number of clients if ``causal``. If clocks cannot decide, one bit
     for each pair of transactions.
@@ -73,7 +73,7 @@ def knows_no_better(
     if not causal:
         processes = inferred.columns.process if sessions else None
         return _fit(polygraph, [overwritten_at_once(accesses, processes, run)], run)
-    if lists:  # A read after an own append also shows whose appends came before.
+    if lists:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
     chains = chains_of(inferred, run)
     if chains.count and chains.count * CHAINED_FROM <= accesses.txns:

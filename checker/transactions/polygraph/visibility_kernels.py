@@ -42,11 +42,12 @@ def link_chains(
     when a client gets a new process after a crash.
 
     Args:
-        last: Per process its last transaction.
+        last: The last transaction of each process.
         by_end: All transactions, ascending by ``ended``.
-        chain_of, latest: Per process its chain, and per chain its latest transaction; must hold -1.
+        chain_of, latest: The chain of each process, and the latest transaction of each chain; must
+            hold -1.
         spare: Room for the chains that may be continued.
-        chain, place, previous: Per transaction its chain, its place there from 1 on, and the
+        chain, place, previous: The chain of each transaction, its place there from 1 on, and the
             transaction before it there, or -1. These are written.
     """
     chains = 0
@@ -241,10 +242,11 @@ def overwritten_at_once(
     do not fit into ``src`` are only counted.
 
     Args:
-        source, read_from, read_key: Per transaction from whom it read which keys, ascending by key.
-        write_from, write_key: Per transaction the keys that it wrote, ascending.
+        source, read_from, read_key: The writers and keys that each transaction read from, ascending
+            by key.
+        write_from, write_key: The keys that each transaction wrote, ascending.
         sequence: All transactions, those of a session one after another.
-        session: Per transaction its session.
+        session: The session of each transaction.
         latest, stamp: Scratch space, per key and per transaction; must hold -1.
     """
     edges = 0

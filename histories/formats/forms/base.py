@@ -20,7 +20,7 @@ class Objects:
     """A form for calls on single objects.  Each call names its object, or all are on the same one.
 
     Attributes:
-        keyed: Whether each value is a pair of a key and the value proper (Jepsen's independent
+        keyed: True if each value is a pair of a key and the value proper (Jepsen's independent
             keys).
         nil_is_absent: See ``Form.suited_to``.
     """

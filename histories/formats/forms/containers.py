@@ -38,14 +38,14 @@ class Sets(Objects):
                 if not isinstance(told, list | dict | None):
                     # Other tools also call an add "write", so this may be a register's history.
                     raise Unreadable(
-                        f"a read of a set must answer a collection, not {in_edn(told)}", answered
+                        f"a read of a set must return a collection, not {in_edn(told)}", answered
                     )
                 return _collection(told, self.nil_is_absent)
             case Remove():
                 return Ok((told if isinstance(told, bool) else True,))
             case Contains():
                 if not isinstance(told, bool):
-                    raise Unreadable("the answer of contains must be true or false", answered)
+                    raise Unreadable("contains must return true or false", answered)
                 return Ok((told,))
             case _:
                 return Ok()

@@ -106,7 +106,7 @@ def _steps(entry: HistoryEntry) -> list[list[Data]]:
         case None | dict() if entry.f == "poll":
             known = [["poll", entry.value]]
         case _:
-            raise Unreadable("a transaction needs its steps, [[:send key message] [:poll]]", entry)
+            raise Unreadable("a transaction needs steps like [[:send key message] [:poll]]", entry)
     for step in known:
         if step[0] not in ("send", "poll") or (step[0] == "send" and len(step) != 3):
             raise Unreadable(
@@ -151,7 +151,7 @@ def _of_poll(step: list[Data], entry: HistoryEntry) -> Iterator[tuple[str, list[
             for log, messages in logs.items():
                 yield in_words(log), _messages(messages, entry)
         case _:
-            raise Unreadable("a poll must answer a map, {key [[offset message] ...]}", entry)
+            raise Unreadable("a poll must return a map, {key [[offset message] ...]}", entry)
 
 
 def _messages(told: Data, entry: HistoryEntry) -> list[list[Data]]:
@@ -159,4 +159,4 @@ def _messages(told: Data, entry: HistoryEntry) -> list[list[Data]]:
         pairs = [each for each in told if isinstance(each, list) and len(each) == 2]
         if len(pairs) == len(told):
             return pairs
-    raise Unreadable("a poll must answer pairs, [[offset message] ...]", entry)
+    raise Unreadable("a poll must return pairs, [[offset message] ...]", entry)

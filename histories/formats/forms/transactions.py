@@ -57,7 +57,7 @@ class Transactions:
                 return (usual,)
         micro = tuple(self._step(step, asked) for step in self._steps(asked))
         if answered is not None and answered.type == "ok" and answered.value is None:
-            # What it read is unknown, but its writes took effect.
+            # The results of its reads are unknown, but its writes took effect.
             micro = tuple(step for step in micro if type(step) is not Read) or micro
         return (Exchange(Txn(STORE, micro), self._outcome(micro, answered)),)
 
@@ -90,7 +90,7 @@ class Transactions:
             case list() as steps if all(isinstance(step, list) for step in steps):
                 return steps
             case _:
-                raise Unreadable("a transaction needs its steps, [[f key value] ...]", entry)
+                raise Unreadable("a transaction needs steps like [[f key value] ...]", entry)
 
     def _insertion(self, key: Data, cell: str, element: Data) -> list[list[Data]]:
         """Return an ``:insert`` as steps: read nil from both cells of ``key``, write ``cell``."""

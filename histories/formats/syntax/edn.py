@@ -81,7 +81,7 @@ def values(text: str, *, is_long: bool = False, usual: type[Struct] | None = Non
 
     Args:
         text: Complete EDN or JSON values.
-        is_long: Whether loading a kernel pays off, because the text is a part of a large file.
+        is_long: True if loading a kernel pays off, because the text is a part of a large file.
         usual: The struct type into which the values of a large file are decoded, if they fit.
 
     Raises:
@@ -247,7 +247,7 @@ def _map(items: list[Data]) -> dict[Data, Data]:
 
 @dataclass(slots=True)
 class Span:
-    """Where a value begins and ends in a text.
+    """The beginning and end of a value in a text.
 
     If it is a map, ``fields`` says where each of its values begins, by the key as it is written,
     without quotes and colons.

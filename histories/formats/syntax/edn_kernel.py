@@ -23,7 +23,7 @@ STRANGE: Final = -1
 """The result for text that the kernel cannot translate; ``edn.values`` then takes the slow path."""
 
 GROWTH_MAX: Final = 5
-"""How many bytes of JSON one byte of EDN may need: "{" becomes '{"":['."""
+"""The most bytes of JSON that one byte of EDN may need: "{" becomes '{"":['."""
 
 _DEPTH_MAX: Final = 64
 _KEYS_MAX: Final = 32
@@ -72,10 +72,10 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
             longer.
 
     Returns:
-        How many bytes of ``out`` are filled, or ``STRANGE``.
+        The number of bytes of ``out`` that are filled, or ``STRANGE``.
     """
-    # By depth: the kind of the open collection, and its number of items.  ``keys`` has the places
-    # in ``out`` of the keys of the current entry.
+    # The kind of the open collection at each depth, and its number of items.  ``keys`` has the
+    # places in ``out`` of the keys of the current entry.
     opened = np.zeros(_DEPTH_MAX + 1, dtype=np.int64)
     items = np.zeros(_DEPTH_MAX + 1, dtype=np.int64)
     keys = np.zeros((_KEYS_MAX, 2), dtype=np.int64)

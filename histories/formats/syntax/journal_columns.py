@@ -48,7 +48,7 @@ from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.pairing import UNFINISHED, pair
 
 _BLOCK: Final = 2**22
-"""How many bytes are read at a time.  The tables are enlarged before each block is scanned."""
+"""The number of bytes read at a time. The tables are enlarged before each block is scanned."""
 
 _LINE_BYTES_MIN: Final = 64
 """A lower bound on the bytes of an invocation or completion line, used to size the tables."""

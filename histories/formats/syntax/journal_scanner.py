@@ -205,8 +205,8 @@ def intern_text(
 
     Args:
         line: Holds the text.
-        begin: Where the text begins.
-        end: Where it ends.
+        begin: The offset of the text's first byte.
+        end: The offset after its last byte.
         state: ``TEXTS`` and ``BYTES`` count the stored texts and bytes; both are updated.
         kept: All texts in a row, with a comma after each.
         ends: ``ends[i]`` is where text i begins, after the comma of the one before.
@@ -264,8 +264,8 @@ def scan(
 
     Args:
         lines: Whole lines of a journal.
-        begin: Where to begin.
-        end: Where to stop.
+        begin: The offset at which to begin.
+        end: The offset at which to stop.
         state: Shape (5,), see ``ROWS``; updated in place.
         longs: Shape (5, capacity), see ``INVOKED``.
         smalls: Shape (5, capacity), see ``KEY``.
@@ -275,8 +275,8 @@ def scan(
         slots: The hash table of the texts.
 
     Returns:
-        Where it stopped, and why: 0 at ``end``, else ``STRANGE`` or ``UNLAWFUL`` at the beginning
-        of a line that was left unread.
+        The offset at which it stopped, and why: 0 at ``end``, else ``STRANGE`` or ``UNLAWFUL`` at
+        the beginning of a line that was left unread.
     """
     at = begin
     while at < end:

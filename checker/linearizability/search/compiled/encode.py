@@ -81,7 +81,7 @@ class Encoded(Generic[State]):
 
     Attributes:
         operations: All but the failed ones.
-        rows: Where each of them was among the ops that were encoded.
+        rows: The position of each of them among the ops that were encoded.
         states: The model's state for each number; None if the numbers are sums.  A number beyond
             them stands for several states.
         steps: The model's step function, if the model must be asked.

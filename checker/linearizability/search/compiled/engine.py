@@ -61,20 +61,20 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 
 _FIRST_WIDTH: Final = 16
-"""How many configurations to keep at first."""
+"""The number of configurations to keep at first."""
 _WIDER: Final = 4
 """The factor by which the number of configurations kept grows with each attempt."""
 _ATTEMPTS: Final = 4
-"""How often a stuck search is retried from a recent snapshot, with ever more configurations."""
+"""The number of retries of a stuck search from a recent snapshot, with ever more configurations."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
 """The attempt at which to look first for a proof in the operations nearby, or by counting."""
 _FARTHER: Final = 4
-"""How many times as far back each further attempt starts."""
+"""The factor by which each further attempt starts farther back."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
 """The sizes, in ops, of the stretches before the stuck op that are searched in isolation."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
-"""How many configurations may be made for each of these sizes: a tenth of a second."""
+"""The number of configurations that may be made for each size: a tenth of a second."""
 _EVENTS_BETWEEN: Final = 256
 """Events between two snapshots to which the search may go back."""
 _EVENTS_BETWEEN_MAX: Final = 1024
@@ -85,11 +85,11 @@ _EASY_ROWS: Final = 4
 _ROWS_AT_FIRST: Final = 1 << 12
 _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
-"""How many configurations are made between two checks of the deadline: tens of milliseconds."""
+"""The number of configurations made between two checks of the deadline: tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
-"""How many configurations per operation the depth-first search may make in its first turn."""
+"""The configurations per operation that the depth-first search may make in its first turn."""
 _WORK_PER_STATE: Final = 50
-"""How many configurations may be made for each one that may be kept."""
+"""The number of configurations that may be made for each one that may be kept."""
 
 
 def decide(
@@ -106,10 +106,10 @@ def decide(
     more where these do not suffice.  Only a search that dropped none proves a violation.
 
     Args:
-        operations: What happened.
+        operations: The history of one object, as numbers.
         budget: ``states_max`` and ``bytes_max`` bound what is kept at one time.
         step: The step function of the model, if the mode is ``TABLE``.
-        traced: Whether to record the linearization.
+        traced: If true, record the linearization.
         look_ahead: See ``lay_out``.
     """
     if operations.part is not None:
@@ -250,13 +250,13 @@ class _Run:
         self._memory.frontier[: len(initial), 0] = initial
         self._memory.scalars[ROWS] = len(initial)
         self.work_max = _WORK_PER_STATE * budget.states_max
-        """How many configurations may be made in all."""
+        """The number of configurations that may be made in all."""
         self.whole: Operations | None = None
         """All operations, for proofs by counting or by a stretch; None if those do not apply."""
         self.rival: DepthFirst | None = None
         """The depth-first search, which gets as much time as this one."""
         self.foresees = True
-        """Whether the search looks ahead at later answers."""
+        """True if the search looks ahead at later answers."""
         self._shown: Refuted | None = None
         self._exact = self._snapshot()
         """The latest snapshot at which nothing had been dropped."""
@@ -548,7 +548,7 @@ def _new_window(layout: Layout, words: int) -> Window:
 
 
 def _new_memory(row_words: int, layout: Layout, traced: bool) -> Memory:
-    # With less room for orders than this the kernel would not expand a single row.
+    # The kernel needs at least this much room for orders to expand a single row.
     room = (64 * ((layout.slots + 63) // 64) + layout.lanes + 2) ** 2
     trails = max(_TRAILS_AT_FIRST, 4 * room) if traced else 1
     return Memory(

@@ -70,7 +70,7 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
                 if after >= 0:
                     row[1 + words + word] &= ~bit_of(slot)
                     # Another pass is needed if an op of the same process may be waiting for this
-                    # one.  With over 64 slots, assume so: an extra pass does no harm.
+                    # one.  Assume so if there are over 64 slots: an extra pass does no harm.
                     again = again or window.masks[TIED, 0] != 0 or words > 1
 
 

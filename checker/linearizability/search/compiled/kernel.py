@@ -8,7 +8,8 @@ Python (``hearsay.checker.linearizability.search.search``); these are added:
 7. An answered write whose value no op can have read is *hidden*: it is linearized right before the
    next *blind* operation, one that replaces the value whatever it was.
 8. A value is not replaced while someone needs it and nothing can install it again.
-9. An indeterminate write can do all that an indeterminate compare-and-set to the same value can.
+9. An indeterminate write can do anything that an indeterminate compare-and-set to the same value
+can.
    So a row that has the write left is at least as good as one that has the compare-and-set left.
 
 The kernel can be left and entered again at any row: it keeps everything in arrays, and expanding a
@@ -304,9 +305,9 @@ def advance(
 
     Args:
         width: At each return, stop looking once this many configurations are found; 0: find all.
-        work: How many configurations to make before it stops.
+        work: The number of configurations to make before it stops.
         until: The event before which it stops.
-        traced: Whether to record the linearization of each row.
+        traced: If true, record the linearization of each row.
     """
     scalars = memory.scalars
     limit = scalars[EXPLORED] + work

@@ -1,7 +1,7 @@
 """Turn encoded operations into the events that the kernel goes through.
 
-All that depends on time only is computed here once, in O(n log n): the numbers of events, slots
-and lanes, which values are still needed, and what can still install them.
+Everything that depends only on time is computed here once, in O(n log n): the numbers of events,
+slots and lanes, which values are still needed, and what can still install them.
 """
 
 from __future__ import annotations
@@ -168,10 +168,10 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
     """Convert the operations to the events, slots and lanes that the breadth-first kernel reads.
 
     Args:
-        operations: What happened.
-        look_ahead: For registers, whether to drop configurations that cannot explain what is
-            still to come.  Without it, the search gets stuck at the first completion that nothing
-            explains; with it, perhaps earlier.
+        operations: The history of one object, as numbers.
+        look_ahead: If true, drop configurations of a register that cannot explain what is still to
+            come. Without it, the search gets stuck at the first completion that nothing explains;
+            with it, perhaps earlier.
     """
     certain = operations.completed != FOREVER
     rows = np.flatnonzero(certain | (operations.observer == 0))

@@ -31,9 +31,9 @@ class Overdrawn:
     """The proof that a value appeared more often than it can have been installed.
 
     Attributes:
-        others: For each appearance, the row of an op that had found another value before, or
-            ``NOBODY`` if the register began with another one.
-        seers: For each appearance, the row of an op that found the value after that.
+        others: The row of an op that had found another value before each appearance, or ``NOBODY``
+            if the register began with another one.
+        seers: The row of an op that found the value after each appearance.
         bringers: The rows of all ops that may have installed the value.  There are fewer of them
             than appearances.
     """
@@ -85,8 +85,8 @@ class _Seers:
         ended: list[int] = operations.completed[rows].tolist()
         self._ended: dict[int, int] = dict(zip(rows.tolist(), ended, strict=True))
         self._first: list[tuple[int, int]] = []
-        """For each suffix of ``rows``: the op that ends first, and the op that ends first among
-        those that found a different value than it did."""
+        """Two ops for each suffix of ``rows``: the op that ends first, and the op that ends first
+        among those that found a different value than it did."""
         first = second = NOBODY
         for row in reversed(self._found):
             if self._ends_before(row, first):
@@ -136,7 +136,8 @@ def _short(
 ) -> Overdrawn | None:
     """Return a proof that consecutive appearances of a value outnumber its installers, or None.
 
-    ``times`` has the appearances, from ``_times``; ``bringers`` has the installers' rows.
+    An appearance is a change to the value; ``times`` has two rows for each, from ``_times``.
+    ``bringers`` has the rows of the installers: the operations that can put the value there.
     """
     began: list[int] = operations.invoked[bringers].tolist()
     ended: list[int] = np.sort(operations.completed[bringers]).tolist()

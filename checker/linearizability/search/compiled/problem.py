@@ -37,24 +37,24 @@ class Problem(NamedTuple):
         event_type, event_op: The type and the op, or for ``EXPIRE`` the lane.
     Per op:
         kind: A number shared by ops with the same call and answer.
-        certain: Whether it was answered.
-        observer: Whether it never changes the state.
+        certain: True if it was answered.
+        observer: True if it never changes the state.
         slot: Its slot, if it was answered; else its lane.
         returns: The event at which it returns.
         after: The op of its process that must come first, as the two touch in time, or -1.
-        followed: Whether another op has it as ``after``.
-        hides: Whether it is a write whose value no op can have found (rule 7 in ``kernel.py``).
-        in_time: How many installers of the value it needs are invoked before it returns.
+        followed: True if another op has it as ``after``.
+        hides: True if it is a write whose value no op can have found (rule 7 in ``kernel.py``).
+        in_time: The number of installers of the value it needs that are invoked before it returns.
         group: If it was not answered, the group with which it shares a lane.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
         asks: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        needer_from: Where its needers start in ``least_in_time``, with one extra entry at the end.
-        least_in_time: Per needer in order of invocation, the least ``in_time`` of it and all
-            later ones.
+        needer_from: The start of its needers in ``least_in_time``, with one extra entry at the end.
+        least_in_time: The least ``in_time`` of each needer and all later ones, in order of
+            invocation.
     Per group:
-        member_from: Where its members start in ``members``.
+        member_from: The start of its members in ``members``.
         members: The ops, in the order of invocation.
     """
 
@@ -88,12 +88,12 @@ class Window(NamedTuple):
     masks: Four bit sets of slots: see ``MUTATORS`` and the names after it.
     Per lane:
         lane_op: A member, or -1 while unused.
-        lane_count: How many members were invoked.
+        lane_count: The number of its members that were invoked.
         lane_writer: The lane (perhaps this one) of writes that install the same value, or -1.
         slack: Room for the calculations of ``rows._makes_up``.
     Per value, only for ``REGISTER``:
-        installed: How many of its installers were invoked.
-        needed: How many of its needers were invoked.
+        installed: The number of its installers that were invoked.
+        needed: The number of its needers that were invoked.
     """
 
     slot_op: Int32s
@@ -116,7 +116,7 @@ op, and ops that have an ``after``."""
 
 
 class Memory(NamedTuple):
-    """All that the search remembers, so that the kernel can be left and entered again.
+    """Everything that the search remembers, so that the kernel can be left and entered again.
 
     ``frontier`` has the configurations that explain the events so far, one row each; the
     package's docstring shows a row.  ``pool`` has those made at the current return, and is a
@@ -157,7 +157,7 @@ class Guess(NamedTuple):
         after: The op of its process that must come first, as the two touch in time, or -1.
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
-        member_from: Where its members start in the next three, with one extra entry at the end.
+        member_from: The start of its members in the next three, with one extra entry at the end.
     Per member, in the order of invocation:
         member_begun, member_after, member_kind: As for the answered ones.
     Per kind:
@@ -180,7 +180,7 @@ class Guess(NamedTuple):
 
 
 class Tried(NamedTuple):
-    """All that the depth-first search remembers.
+    """Everything that the depth-first search remembers.
 
     ``pool`` has all rows that were made.  ``deadline`` has for each row the first return of an op
     that the row has not linearized.  ``places`` is a hash table with the numbers of the rows,
@@ -207,7 +207,7 @@ COVERED: Final = 2  # A row at least as good has come since.
 
 EVENT: Final = 0  # The event that comes next.
 ROWS: Final = 1  # Rows in the frontier.
-IN_WAVE: Final = 2  # Whether the pool holds unfinished work for this return.
+IN_WAVE: Final = 2  # Set if the pool holds unfinished work for this return.
 SEEDED: Final = 3  # Rows of the frontier that are in the pool already.
 EXPANDED: Final = 4  # Rows of the pool that need no more work.
 POOL: Final = 5  # Rows in the pool.
@@ -216,7 +216,7 @@ EXPLORED: Final = 7  # Configurations made since the search began.
 STAMP: Final = 8  # The number of this return, for ``Memory.stamps``.
 TRAILS: Final = 9  # Entries in use in ``trail_op`` and ``trail_parent``.
 MISSES: Final = 10  # Steps that the kernel lacked.
-TRUNCATED: Final = 11  # Whether configurations were dropped, so that being stuck proves nothing.
+TRUNCATED: Final = 11  # Set if configurations were dropped, so that being stuck proves nothing.
 RETURNED: Final = 12  # Operations that have returned.
 KNOWN: Final = 13  # Steps of the model in the table.
 OTHERWISE: Final = 14  # The state after steps that are not in the table, or ASK.
@@ -232,4 +232,4 @@ STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
 PAUSED: Final = 4  # The kernel has done the requested amount of work.
 TRAILS_FULL: Final = 5  # ``trail_op`` and ``trail_parent`` need more room.
 TRUNCATING: Final = 6  # The kernel is about to drop configurations for the first time.
-"""Why the kernel returned."""
+"""The reasons for which a kernel returns."""

@@ -1,4 +1,4 @@
-"""The proof of a compiled search that operations have no linearization."""
+"""The proof, found by a compiled search, that operations have no linearization."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ class Refuted(NotLinearizable):
 
     Attributes:
         row: The op's position in ``Operations``.  All rows here are such positions.
-        returned: How many ops had completed before that op.
-        configurations: How many configurations the search explored.
-        ends: For each state that was possible then, its number and a linearization that ends
-            with it, as rows.
+        returned: The number of ops that had completed before that op.
+        configurations: The number of configurations that the search explored.
+        ends: The number of each state that was possible then, and a linearization that ends with
+            it, as rows.
         counted: The proof by counting, if that is how it was found.
         within: The rows and operations of a stretch that is impossible whatever the value was
             before, if that is how it was found.
-        all_ends: Whether ``ends`` has all states that were possible.
+        all_ends: True if ``ends`` has all states that were possible.
     """
 
     row: int

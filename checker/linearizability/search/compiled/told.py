@@ -34,7 +34,7 @@ class Precomputed:
     Attributes:
         initial: The first state.
         states: The states by number.  A number beyond them stands for a lost text.
-        pairs: What each kind needs and puts, as in ``rows.step``.
+        pairs: The state that each kind needs and the state that it puts, as in ``rows.step``.
         steps: The steps of the kinds that put ``ASK``.
     """
 
