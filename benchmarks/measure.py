@@ -26,7 +26,7 @@ def cpu_seconds() -> float:
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """When a round ends: after this many writes or seconds, plus the writes still under way."""
+    """The end of a round: after this many writes or seconds, plus the writes still under way."""
 
     writes_max: int
     seconds_max: float

@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 )
 
 FULL: Final = 20
-"""How many elements a queue or a stack holds before its clients only take some out."""
+"""The size of a queue or stack, in elements, at which its clients only take elements out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,4 +125,4 @@ OBJECTS: Final[Mapping[str, tuple[Any, Callable[[Any, Turn], Taken]]]] = Mapping
         "mutex": (None, _mutex),
     }
 )
-"""For each model, the initial state and a function that draws and executes the next call."""
+"""The initial state of each model, and a function that draws and executes the next call."""

@@ -34,7 +34,7 @@ def stage_percentiles(
     """Return p50 and p99 in ms for each stage.
 
     Args:
-        sent: For each log index, when the client sent the write and when its answer came.
+        sent: The times at which the client sent each write and got its answer, by log index.
         leader: The trace of the node that led during all these writes.
         followers: The traces of the others.
 

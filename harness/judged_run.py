@@ -69,8 +69,8 @@ def judged_live(
     """Run real processes as ``config`` says, judge the run, and keep it in the store.
 
     Args:
-        keep_valid: Whether to keep the run even if it is valid.
-        system: The user's system that ``config`` names, if it is loaded already.
+        keep_valid: If true, keep the run even if it is valid.
+        system: The user's system that ``config`` names, if it is already loaded.
 
     Raises:
         BadInput, EnvironmentFailure, HistoryError: As ``run_live`` and ``analyze`` do.

@@ -52,7 +52,7 @@ class Crew(Generic[Item, Result]):
 
         Args:
             lost: Makes the result of an item whose process died, from the item and the reason;
-                a new process then takes over.  With ``lost``, a process is forked even if ``jobs``
+                a new process then takes over.  If it is given, a process is forked even if ``jobs``
                 is 1.
             seconds_max: A process that takes longer for one item is killed.
             meanwhile: Called about every quarter of a second while items are worked on.

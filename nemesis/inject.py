@@ -42,7 +42,7 @@ class Injected:
             or the smaller end of a one-way cut.
         detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
-        effect: Whether it has taken effect, as far as that is known before it is undone.
+        effect: True if it has taken effect, as far as that is known before it is undone.
     """
 
     fault: Fault

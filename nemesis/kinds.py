@@ -362,7 +362,7 @@ class FaultKind:
         variants: Returns its variants for a cluster of the given nodes, the one aimed at the leader
             first.
         nodes_min: The size of the smallest cluster that can suffer it.
-        unsafe_for_leases: Whether clocks may go wrong by more than leases allow for.
+        unsafe_for_leases: True if clocks may go wrong by more than leases allow for.
     """
 
     summary: str

@@ -47,7 +47,7 @@ def halves(order: Sequence[NodeId]) -> tuple[tuple[NodeId, ...], tuple[NodeId, .
 def bridge(order: Sequence[NodeId]) -> frozenset[Link]:
     """Return the links between two halves; only the first node of ``order`` still hears both.
 
-    With fewer than three nodes there are no two halves beside the bridge, and nothing is cut.
+    Fewer than three nodes have no two halves beside the bridge, and nothing is cut.
     """
     return between(*halves(order[1:]))
 

@@ -17,11 +17,11 @@ from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pace:
-    """How faults are spread over a run, in nanoseconds.
+    """The spread of faults over a run, in nanoseconds.
 
     Attributes:
         first_ns: The time before the first fault, for the cluster to settle.
-        duration_min_ns, duration_max_ns: How long one fault holds.
+        duration_min_ns, duration_max_ns: The time for which one fault holds.
         recovery_ns: The least time between two faults.
         interval_ns: The time from the start of one fault to that of the next, on average at most.
         tail_ns: The quiet time at the end, after ``HealAll``.
@@ -37,7 +37,7 @@ class Pace:
     def __post_init__(self) -> None:
         if not 0 < self.duration_min_ns <= self.duration_max_ns:
             raise ImpossiblePlan(
-                f"duration: {self.duration_min_ns}..{self.duration_max_ns} ns is not above 0"
+                f"duration: {self.duration_min_ns}..{self.duration_max_ns} ns is not positive"
             )
         if min(self.first_ns, self.recovery_ns, self.tail_ns) < 0:
             raise ImpossiblePlan("first, recovery and tail must not be negative")
@@ -67,16 +67,17 @@ def plan(
         rng: The only source of randomness.
         kinds: Some of ``KINDS``, or names of single faults.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
-        until_ns: When the run ends.
-        pace: How faults are spread; by default there are six in 30 s.
-        leader_first: Whether each kind begins with the variant aimed at the leader.
-        at_once: How many faults may hold at once: the schedule joins this many independent plans.
+        until_ns: The time at which the run ends.
+        pace: The spread of faults over the run; by default there are six in 30 s.
+        leader_first: True if each kind begins with the variant aimed at the leader.
+        at_once: The number of faults that may hold at once: the schedule joins this many
+            independent plans.
 
     Raises:
         ImpossiblePlan: A kind is unknown or needs more nodes, or there is no time.
     """
     if until_ns <= 0:
-        raise ImpossiblePlan(f"until_ns: {until_ns} is not above 0")
+        raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")
     if at_once < 1:
         raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
     pace = pace or Pace()

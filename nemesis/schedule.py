@@ -109,7 +109,7 @@ def heal_at(at_ns: int) -> Timed:
 
 
 def encode(schedule: Schedule) -> bytes:
-    """Return the schedule as JSON, indented for people.  ``decode`` gives back an equal value."""
+    """Return the schedule as JSON, indented for people.  ``decode`` returns an equal value."""
     return msgspec.json.format(msgspec.json.encode(schedule), indent=2) + b"\n"
 
 

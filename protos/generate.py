@@ -1,7 +1,7 @@
 """Generate ``protos/generated`` from the .proto files, or check that it is up to date.
 
-``python -m hearsay.protos.generate`` writes the files.  With ``--check`` it names every file that
-differs from what would be written, and then exits with 1.  The result depends on the installed
+``python -m hearsay.protos.generate`` writes the files.  ``--check`` makes it name every file that
+differs from what would be written, and then exit with 1.  The result depends on the installed
 versions of grpcio-tools and mypy-protobuf, which the lock fixes.
 """
 

@@ -26,7 +26,7 @@ UNAVAILABLE: Final = 14
 
 
 class Distribution(Enum):
-    """How a latency varies around its base. A drawn latency is never below 0.
+    """The distribution of a latency around its base. A drawn latency is never below 0.
 
     ``UNIFORM``: within ± jitter. ``NORMAL``: the jitter is the standard deviation. ``EXPONENTIAL``:
     the jitter is the mean of what is added to the base. ``PARETO``: the same, with the heavy tail
@@ -278,9 +278,9 @@ class Fate(NamedTuple):
 
     Attributes:
         lost: It never arrives.
-        copies: How many times it arrives.
-        late_ns: How long it is delayed.
-        how: What a ``Meddled`` condition did to it; ``None`` if no such condition hit it.
+        copies: The number of times that it arrives.
+        late_ns: The time by which it is delayed.
+        how: The effect of a ``Meddled`` condition on it; ``None`` if no such condition hit it.
         status: The gRPC status code with which it fails; 0 if it does not.
     """
 
@@ -359,7 +359,7 @@ def concerns(methods: Collection[str], method: str) -> bool:
 
 def _above_0(name: str, value: int) -> None:
     if value <= 0:
-        raise ValueError(f"{name}: {value} is not above 0")
+        raise ValueError(f"{name}: {value} is not positive")
 
 
 def _probability(name: str, value: float) -> None:

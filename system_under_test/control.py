@@ -37,7 +37,7 @@ class Evidence:
 
     Attributes:
         words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
-        effect: Whether the fault took effect, so that the system had to bear it; ``None`` if nobody
+        effect: True if the fault took effect, so that the system had to bear it; ``None`` if nobody
             can tell.
     """
 
@@ -96,7 +96,7 @@ class Pausable(Protocol):
         """Stop the node's process from running (SIGSTOP); return when it has stopped."""
 
     async def resume(self, node: NodeId) -> bool | None:
-        """Let a paused process run again. Do nothing if it runs or is dead.
+        """Let a paused process run again. Do nothing if it is running or dead.
 
         Return whether the node really sent nothing while paused; ``None`` if nobody can tell.
         """

@@ -50,7 +50,7 @@ class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
     def __post_init__(self) -> None:
         for name in ("offset_ns", "period_ns"):
             if getattr(self, name) <= 0:
-                raise ValueError(f"{name}: {getattr(self, name)} is not above 0")
+                raise ValueError(f"{name}: {getattr(self, name)} is not positive")
 
 
 class Full(Struct, frozen=True, tag_field="condition", tag="full"):
@@ -64,7 +64,7 @@ class SlowToSync(Struct, frozen=True, tag_field="condition", tag="slow-to-sync")
 
     def __post_init__(self) -> None:
         if self.latency_ns <= 0:
-            raise ValueError(f"latency_ns: {self.latency_ns} is not above 0")
+            raise ValueError(f"latency_ns: {self.latency_ns} is not positive")
 
 
 class ReadOnly(Struct, frozen=True, tag_field="condition", tag="read-only"):

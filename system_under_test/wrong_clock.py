@@ -51,7 +51,7 @@ class WrongClock:
     def true_time(self, time: int, true: int) -> int:
         """Return the true time at which the clock will show ``time``.
 
-        ``true`` is the current true time. It is returned if the clock has reached ``time`` already.
+        ``true`` is the current true time. It is returned if the clock has already reached ``time``.
         """
         if time <= self._shown:
             return true

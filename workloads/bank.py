@@ -56,7 +56,7 @@ class Funds(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BankOptions:
-    """How many accounts there are, and how much money is moved."""
+    """The number of accounts, and the amounts of money that are moved."""
 
     accounts: int = option(8, "number of accounts", least=2)
     amount_max: int = option(10, "largest amount of a transfer; the smallest is 1", least=1)

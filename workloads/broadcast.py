@@ -35,7 +35,7 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BroadcastOptions:
-    """How often the sets are read, and how large they grow."""
+    """The frequency of reads, and the size to which the sets grow."""
 
     reads_percent: int = option(40, "percentage of reads", most=100)
     calls_per_set: int = option(400, "calls after which a set is replaced by a new one", least=1)

@@ -35,7 +35,7 @@ class CasRegisterOptions(RegisterOptions):
     ops_per_key: int = option(60, "calls after which a key is replaced by a new one", least=1)
     values: int = option(5, "number of different values that are written", least=1, most=1000)
     value_distribution: KeyDistribution = option(
-        KeyDistribution.UNIFORM, "how written values are distributed"
+        KeyDistribution.UNIFORM, "distribution of the written values"
     )
 
 

@@ -10,7 +10,7 @@ from hearsay.system_under_test.gossip_raft.core.client_session import ClientPoli
 from hearsay.workloads.options import option
 
 TXN_BURST: Final = 5
-"""How many transactions begin together, so that they conflict even in a fast database."""
+"""The number of transactions that begin together, so that they conflict even in a fast database."""
 
 
 class Contact(Enum):
@@ -25,7 +25,7 @@ class Contact(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientOptions:
-    """How clients behave.
+    """The behavior of clients.
 
     The defaults hide the fewest bugs: no request is repeated, and no client leaves a faulty node.
     """

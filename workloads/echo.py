@@ -5,7 +5,7 @@ clients, calls and answers fit together, before any harder test.  On the built-i
 transaction that writes the value and reads it back.
 
 Finds: answers that are garbled, or that belong to another request.
-Misses: everything about what the system stores; for that, go on with register.
+Misses: everything about what the system stores; for that, use register.
 """
 
 from __future__ import annotations

@@ -31,9 +31,9 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdOptions:
-    """How many identifiers are drawn at the end, after all faults were healed."""
+    """The number of identifiers that are drawn at the end, after all faults were healed."""
 
-    final_ids: int = option(5, "identifiers that each worker draws at the end", least=1)
+    final_ids: int = option(5, "identifiers that each client draws at the end", least=1)
 
 
 @dataclass(frozen=True, slots=True)

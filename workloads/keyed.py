@@ -49,7 +49,7 @@ from hearsay.workloads.options import option
 
 
 class KeyDistribution(Enum):
-    """How calls are spread over the keys in use."""
+    """The distribution of calls over the keys in use."""
 
     UNIFORM = "uniform"
     ZIPF = "zipf"
@@ -60,15 +60,15 @@ class KeyDistribution(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyOptions:
-    """How calls are spread over keys."""
+    """The options that spread calls over keys."""
 
     keys_active: int = option(5, "keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "calls after which a key is replaced by a new one", least=1)
-    concurrency_per_key_max: int = option(6, "most calls in flight on one key", least=1)
+    concurrency_per_key_max: int = option(6, "limit on calls in flight on one key", least=1)
     key_distribution: KeyDistribution = option(
-        KeyDistribution.UNIFORM, "how calls are spread over the keys in use"
+        KeyDistribution.UNIFORM, "distribution of calls over the keys in use"
     )
-    final_keys_max: int = option(10, "how many of the latest keys are read at the end", least=1)
+    final_keys_max: int = option(10, "number of recent keys that are read at the end", least=1)
 
     @property
     def converges(self) -> bool:
@@ -222,7 +222,7 @@ class KeyedWorkload(Generic[Chosen]):
 
     Attributes:
         call: Makes the next call on a key, as ``MakeCall`` does, under the options.
-        objects: How other tools write the histories of such objects.
+        objects: The form in which other tools write the histories of such objects.
         judges: The checkers, in addition to ``VacuityChecker``.
         eventual: The checkers instead of ``judges`` if the objects need only converge.
         around: Wraps the generator of the calls that ``call`` makes.

@@ -2,8 +2,8 @@
 
 A process that acquires a lock releases it next.  It gets the log index of its request as a token,
 which must grow from one holder to the next (Kleppmann 2016).  If nobody knows whether a process got
-a lock or gave it back, its successor releases the lock in its name.  With hold-ms a process keeps
-each lock for a while, and does nothing else: a lease must not end meanwhile.
+a lock or gave it back, its successor releases the lock in its name.  If hold-ms is set, a process
+keeps each lock for a while, and does nothing else: a lease must not end meanwhile.
 
 Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
 a token that does not grow: the effects of a compare-and-set that must not succeed.

@@ -59,9 +59,11 @@ EMPTY: Final = Txn(LOG, (Append(LOG, None),))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogOptions:
-    """What is appended, and how often the whole log is read."""
+    """The appended entries, and the frequency of reads of the whole log."""
 
-    batch_max: int = option(3, "most entries of a batch; all sizes are equally likely", least=1)
+    batch_max: int = option(
+        3, "limit on the entries of a batch; all sizes are equally likely", least=1
+    )
     reads_percent: int = option(5, "percentage of reads, each of the whole log", most=100)
     empty_percent: int = option(
         5, "percentage of batches that are a single entry without content", most=100

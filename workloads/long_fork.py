@@ -1,8 +1,8 @@
 """Groups of registers, each written only once, and snapshots of whole groups (Jepsen's long-fork).
 
 Two writes to a group are made at a time, and between them transactions read all of its registers.
-Of two snapshots, one must have everything that the other has.  If not, two observers saw the same
-two writes in opposite orders (Sovran et al. 2011).
+One of any two snapshots must have everything that the other has.  If not, two observers saw the
+same two writes in opposite orders (Sovran et al. 2011).
 
 Finds: what parallel snapshot isolation allows and snapshot isolation does not: state that forks and
 is joined again, for example while two leaders serve at a time.

@@ -46,7 +46,7 @@ class MiniOptions:
     writes_percent: int = option(
         50, "chance in percent that a key is written after it is read", most=100
     )
-    final_keys_max: int = option(20, "how many of the latest keys are read at the end", least=1)
+    final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
 
 
 @dataclass(frozen=True, slots=True)

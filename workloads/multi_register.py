@@ -28,7 +28,7 @@ class MultiRegisterOptions(KeyOptions):
     """The options of multi-register; each key is a group of registers."""
 
     ops_per_key: int = option(60, "calls after which a group is replaced by a new one", least=1)
-    concurrency_per_key_max: int = option(4, "most calls in flight on one group", least=1)
+    concurrency_per_key_max: int = option(4, "limit on calls in flight on one group", least=1)
     registers: int = option(3, "number of registers in a group", least=1, most=10)
     reads_percent: int = option(50, "percentage of transactions that only read", most=100)
 

@@ -69,7 +69,7 @@ def meant_by(name: str, *, theirs: bool) -> PeerTest:
 
     Args:
         name: The name of a test, ours or another tool's; it need not exist.
-        theirs: Whether another tool wrote the history, so that its names take precedence.
+        theirs: True if another tool wrote the history, so that its names take precedence.
     """
     peer = PEERS.get(name)
     is_only_theirs = peer is not None and peer.workload != name

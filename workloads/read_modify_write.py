@@ -5,8 +5,8 @@ what was read.  If it does not, the process tries again with the value found ins
 use the same few registers, so most first attempts fail: this is the loop of optimistic concurrency
 control.
 
-Finds: lost updates, and swaps that succeed twice or against a value that was gone.  With
-``retries=exactly-once`` it also finds swaps that are executed twice or get another swap's answer.
+Finds: lost updates, and swaps that succeed twice or against a value that was gone.  Given
+``retries=exactly-once``, it also finds swaps that are executed twice or get another swap's answer.
 Misses: anomalies that only blind writes show, as there are none, or that need several keys.
 """
 

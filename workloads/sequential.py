@@ -2,8 +2,8 @@
 
 A worker writes the registers of its group in order, each after the write before it was
 acknowledged.  Others read the group, the last written first.  Once a reader finds a register
-written, all that it reads after that must be written, too (Jepsen's test of sequential consistency
-between keys).
+written, every register that it reads later must be written, too (Jepsen's test of sequential
+consistency between keys).
 
 Finds: writes of one client that others see in another order, or with a gap.
 Misses: the order between different clients (see causal-reverse, long-fork).
@@ -41,11 +41,11 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SequentialOptions:
-    """How long the groups are, and how often they are read."""
+    """The length of the groups, and the frequency of reads."""
 
     registers: int = option(5, "number of registers in a group", least=2, most=100)
     reads_percent: int = option(50, "percentage of reads, each of a whole group", most=100)
-    final_groups_max: int = option(20, "how many of the latest groups are read at the end", least=1)
+    final_groups_max: int = option(20, "number of recent groups that are read at the end", least=1)
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ from hearsay.workloads.queue import Drain, QueueOptions, queue_call
 
 
 class Duplicates(Enum):
-    """Whether an element may come out more than once."""
+    """The rule for elements that come out more than once."""
 
     FORBIDDEN = "forbidden"
     ALLOWED = "allowed"
@@ -40,9 +40,9 @@ class TotalQueueOptions(QueueOptions):
     ops_per_key: int = option(
         1_000_000, "calls after which a queue is replaced by a new one", least=1
     )
-    concurrency_per_key_max: int = option(1000, "most calls in flight on one queue", least=1)
+    concurrency_per_key_max: int = option(1000, "limit on calls in flight on one queue", least=1)
     dequeues_percent: int = option(50, "percentage of dequeues", most=100)
-    duplicates: Duplicates = option(Duplicates.FORBIDDEN, "whether elements may come out twice")
+    duplicates: Duplicates = option(Duplicates.FORBIDDEN, "rule for elements that come out twice")
 
     @property
     def converges(self) -> bool:

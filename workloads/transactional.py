@@ -46,7 +46,7 @@ _LOW: Final = 2**32 - 1
 
 
 class Extent(Enum):
-    """Whether a history contains every write to its objects."""
+    """The extent of a history: it contains either all writes to its objects, or only some."""
 
     WHOLE = "whole"
     PARTIAL = "partial"
@@ -64,18 +64,20 @@ class TxnOptions:
     keys_active: int = option(5, "keys in use at one time", least=1, most=1000)
     writes_per_key: int = option(40, "writes after which a key is replaced by a new one", least=1)
     key_distribution: KeyDistribution = option(
-        KeyDistribution.UNIFORM, "how steps are spread over the keys in use"
+        KeyDistribution.UNIFORM, "distribution of steps over the keys in use"
     )
-    micro_max: int = option(4, "most steps of a transaction; all sizes are equally likely", least=1)
+    micro_max: int = option(
+        4, "limit on the steps of a transaction; all sizes are equally likely", least=1
+    )
     reads_percent: int = option(50, "percentage of reads among the steps", most=100)
     refused_percent: int = option(
         0,
         "append only: percentage of transactions that must be refused and leave no trace",
         most=100,
     )
-    final_keys_max: int = option(20, "how many of the latest keys are read at the end", least=1)
+    final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
     history: Extent = option(
-        Extent.WHOLE, "partial: values may come from writes outside the history"
+        Extent.WHOLE, "extent of the history: if partial, values may come from other writes"
     )
 
 

@@ -29,9 +29,9 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchOptions(MixOptions):
-    """What is written, and how often logs are watched."""
+    """The written values, and the frequency with which logs are watched."""
 
-    events_max: int = option(2, "most events of one write", least=1, most=9)
+    events_max: int = option(2, "limit on the events of one write", least=1, most=9)
     anew_percent: int = option(20, "percentage of watches that begin at the latest write", most=100)
 
 

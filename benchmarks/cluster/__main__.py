@@ -50,7 +50,7 @@ class Cell:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WhereTimeGoes:
-    """Where the time of our writes goes.
+    """The breakdown of the time that our writes take.
 
     ``stages_ms`` has p50 and p99 of each stage, ``cpu_ms_per_write`` the CPU time of each process.
     """
@@ -252,7 +252,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--seconds", type=float, default=2.0, help="longest time of a round; default 2"
     )
-    parser.add_argument("--writes", type=int, default=20_000, help="most writes in a round")
+    parser.add_argument("--writes", type=int, default=20_000, help="write limit of a round")
     parser.add_argument(
         "--directory", type=Path, help="directory for the data; default: a temporary one"
     )

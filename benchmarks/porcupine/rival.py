@@ -38,7 +38,7 @@ BYTES_MAX: Final = 10 * 10**9
 
 _SOURCES: Final = ("main.go", "models.go", "go.mod")
 _ABSENT: Final = -2
-"""What ``main.go`` takes for an absent value."""
+"""The number that stands for an absent value in ``main.go``."""
 
 
 class Timed(Struct, frozen=True):

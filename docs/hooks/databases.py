@@ -1,4 +1,4 @@
-"""For mkdocs: give the page of each database the report of a recorded run, and its source file."""
+"""An mkdocs hook that gives each database's page a recorded report and its source file."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""For mkdocs: put a report on the site, to which its picture leads.
+"""An mkdocs hook that puts the report on the site to which the picture of a report links.
 
 ``python docs/hooks/example.py`` takes the picture, ``docs/report.png``, of the same report. That
 needs Chromium.

@@ -1,4 +1,4 @@
-"""For mkdocs: name files of the repository that are not on the site, instead of linking them."""
+"""An mkdocs hook that turns links to files that are not on the site into their plain names."""
 
 import re
 from typing import Any

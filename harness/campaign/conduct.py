@@ -66,7 +66,7 @@ def open_campaign(
 ) -> tuple[CampaignDirectory, CampaignRecord]:
     """Open the unfinished campaign of exactly this file and commit, or create a new one.
 
-    With ``fresh``, always create a new one.
+    If ``fresh`` is set, always create a new one.
 
     Raises:
         EnvironmentFailure: The store cannot be written.

@@ -95,7 +95,7 @@ class DaskWorkers:
 
     def _hand_out(self, waiting: Iterator[Item], handed: dict[Any, Item]) -> None:
         for item in islice(waiting, max(0, AHEAD * self.count - len(handed))):
-            # With ``pure=True`` Dask would answer a repeated item from its cache.
+            # ``pure=True`` would make Dask answer a repeated item from its cache.
             handed[self._client.submit(perform, self._place, item, pure=False)] = item
 
     def _record(self, item: Item, future: Any) -> Record:

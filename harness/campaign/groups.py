@@ -1,9 +1,8 @@
 """Group failures by what seems to be their cause.  Pure.
 
 Two runs fail alike if the same checker found the same kind of anomaly, and if the faults that one
-of them needs were also injected in the other.  Which faults a run needs is known only after
-shrinking.  So the simplest failure of each group is shrunk, and a failure that fits no group
-starts a new one.
+of them needs were also injected in the other.  Only shrinking shows which faults a run needs.  So
+the simplest failure of each group is shrunk, and a failure that fits no group starts a new one.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from hearsay.harness.campaign.task import Task
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Signature:
-    """How a run failed, and after which faults.
+    """The way in which a run failed, and the faults that made it fail.
 
     Attributes:
         finding: "checker: kind", or the verdict and its cause if no violation was proven.

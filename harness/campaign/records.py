@@ -37,7 +37,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         found: "checker: kind" for each kind of anomaly, in the order in which they appeared.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's name below the store, or empty if the run was not kept.
-        seconds: How long the task took, including the checks.
+        seconds: The time that the task took, including the checks.
     """
 
     task: int
@@ -79,7 +79,7 @@ class Shrunk(Struct, frozen=True, kw_only=True, tag=True):
         shape: The kinds of faults that the failure needs, in order of time.
         story: The steps of the shrunk run in words.
         run: The shrunk run's name below the store, or empty.
-        problem: Why there is no shrunk run, or empty.
+        problem: The reason why there is no shrunk run, or empty.
     """
 
     task: int

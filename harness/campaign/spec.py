@@ -90,13 +90,13 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Limits on the time and the number of runs that a campaign may spend.
 
     Attributes:
-        seconds: For the whole campaign: no run begins that would not end by then, and some of the
-            time is reserved for looking into failures.  ``None`` means no limit.
-        task_seconds: For one run and its checks; a run that takes longer is killed.
-        check_seconds: For the checks of one run.
+        seconds: The time limit of the whole campaign: no run begins that would not end by then, and
+            some of the time is reserved for looking into failures. ``None`` means no limit.
+        task_seconds: The time limit of one run and its checks; a run that takes longer is killed.
+        check_seconds: The time limit of the checks of one run.
         shrink_seconds: CPU time for shrinking one failure of each group.
         groups: At most this many groups are shrunk.
-        reruns: How often a failing live run is repeated, to see how often it fails.
+        reruns: The number of times that a failing live run is repeated, to see how often it fails.
     """
 
     seconds: float | None = None
@@ -113,7 +113,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     Attributes:
         name: The name of the campaign; by default that of the file.
         canary: A bug of the zoo that must be caught, or "none".
-        keep: Which runs stay in the store: those that are not valid ("failures"), or "all".
+        keep: The runs that stay in the store: those that are not valid ("failures"), or "all".
     """
 
     matrix: tuple[Matrix, ...]

@@ -49,7 +49,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     """Failures with the same signature.
 
     Attributes:
-        signature: How they failed, in words.
+        signature: The way in which they failed, in words.
         finding: "checker: kind".
         shape: Kinds of the faults that suffice, in order of time; ``None`` if that is unknown.
         size: The number of failures; ``members`` lists some of them.
@@ -57,7 +57,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
             same way ``failed_again`` times.
         story: The first steps of the shrunk run.
         shrunk_run: The shrunk run's name below the store, or empty.
-        not_shrunk: Why there is no shrunk run, or empty.
+        not_shrunk: The reason why there is no shrunk run, or empty.
     """
 
     signature: str

@@ -42,11 +42,11 @@ SIMILAR_RUNS_MAX: Final = 10
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):
-    """Where results are stored, and the budget for items.
+    """The place where results are stored, and the budget for items.
 
     Attributes:
         store: The run store, a directory that all workers see under this path.
-        keep: Which runs stay there; see ``Spec``.
+        keep: The runs that stay there; see ``Spec``.
     """
 
     store: str

@@ -27,7 +27,7 @@ Laws:
     duration is skipped if it is late by ``LATE_MAX``.  A note in the journal says why a
     fault never began.
 
-How to perform effects: in order.  ``Inject``, ``Undo``, ``HealCluster``,
+Effects must be performed in order.  ``Inject``, ``Undo``, ``HealCluster``,
 ``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
 queue.  After any input, and at the latest at the time of ``WaitUntil``, report what has
 completed and ``poll``.  Times are read from one monotonic clock that starts with the run,
@@ -135,7 +135,7 @@ class DriverOptions:
 
 @dataclass(frozen=True, slots=True)
 class FaultTime:
-    """When a fault of the schedule begins, counted from the start of the run, and its duration."""
+    """The start of a scheduled fault, counted from the start of the run, and its duration."""
 
     at: Nanos
     duration: Nanos
@@ -273,7 +273,7 @@ class Driver:
     def undone(
         self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
     ) -> tuple[Effect, ...]:
-        """Record that a fault was undone; ``effect`` is whether it had taken effect, if known."""
+        """Record that a fault was undone; ``effect`` says whether it took effect, if known."""
         self._fault_told(now)
         self._fault_ended(fault, evidence, effect)
         return self._taken()

@@ -40,7 +40,7 @@ GRACE_MS: Final = 1000
 """The driver times a call out this much later than our own clients, which can say why it failed."""
 
 ALL_AT_ONCE: Final = 3
-"""How many faults may hold at once with ``--faults all``, unless an option says otherwise."""
+"""The default number of faults that may hold at once with ``--faults all``."""
 
 FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
 """The default faults for a single node, which has no links to partition."""

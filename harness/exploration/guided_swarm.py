@@ -48,7 +48,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSFER: ("transfer-leadership",),
     Need.RETRIES: ("weather", "slow", "kill"),
 }
-"""For each condition that triggers bugs (``Need``), the kinds of faults that bring it about."""
+"""The kinds of faults that bring about each condition that triggers bugs (``Need``)."""
 ENTRIES_BYTES_MAX: Final = 1_000
 """The size limit that ``narrow`` sets for a batch of entries; a few seconds of writes exceed it."""
 QUIET_HZ: Final = 5.0
@@ -58,7 +58,7 @@ Most log entries then come from elections and membership changes, and it takes a
 next write repairs a wrong entry.
 """
 OVERLAPPING: Final = 3
-"""How many faults may hold at once when a bug needs overlapping faults."""
+"""The number of faults that may hold at once when a bug needs overlapping faults."""
 COMPACTING: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
 """The settings that ``compacting`` draws."""
 SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
@@ -68,17 +68,17 @@ SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
     Need.RETRIES: ("list", "counter", "queue"),
     Need.READS: ("register", "list"),
 }
-"""For each ``Need``, the workloads that detect the bugs that it triggers."""
+"""The workloads that detect the bugs that each ``Need`` triggers."""
 
 
 OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
-    # With a single key, reads see what was just written.
+    # Reads of a single key see what was just written.
     Need.READS: {"keys-active": 1, "reads-percent": 60, "concurrency-per-key-max": 20},
     Need.REFUSALS: {"refused-percent": 10},
     Need.RETRIES: {"retries": "exactly-once"},
     Need.EMPTY: {"empty-percent": 30},
 }
-"""For each ``Need``, the options of the workload and its clients that bring it about."""
+"""The options of the workload and its clients that bring about each ``Need``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,8 +87,8 @@ class Draft:
 
     Attributes:
         rare: The probability of an unusual event, such as a long delay, per message and node start.
-        forwarding: Whether clients let any node forward their writes to the leader.
-        at_once: How many faults may hold at once.
+        forwarding: True if clients let any node forward their writes to the leader.
+        at_once: The number of faults that may hold at once.
     """
 
     config: RunOptions

@@ -58,7 +58,7 @@ class LiveCoverage(LiveExplorer):
         super().__init__(first)
         self._visits: Counter[int] = Counter()
         self._reached: dict[str, list[set[int]]] = {}
-        """By kind of fault, the states that it led to in each run."""
+        """The states that each kind of fault led to in each run."""
 
     def next_run(self) -> RunOptions:
         draw = super().next_run

@@ -50,8 +50,8 @@ ELECTIONS_MS: Final = (100, 100, 200, 300, 500, 1000, 1000, 2000)
 Small ones allow many elections in a second, and faults that are no longer than an election.
 """
 BRISK_BELOW_MS: Final = 300
-"""With time-outs below this, runs are shorter: the same number of elections takes fewer seconds,
-and each second costs more to simulate."""
+"""The time-out, in ms, below which runs are shorter: the same number of elections takes fewer
+seconds, and each second costs more to simulate."""
 _UNSAFE_FOR_LEASES: Final = frozenset(
     kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
 )
@@ -86,7 +86,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
         faults=_faults(rng),
         time_s=rng.choice((5.0, 6.0, 8.0) if brisk else (10.0, 15.0, 20.0)),
         concurrency=rng.choice((5, 10, 10, 20)),
-        # With fewer calls a run may prove nothing.
+        # A run with fewer calls may prove nothing.
         rate_hz=rng.choice((50.0, 100.0) if brisk else (20.0, 30.0, 50.0)),
         operation_timeout_ms=rng.choice((500, 1000, 1000, 3000)),
         reads=rng.choice((Consistency.LINEARIZABLE.value, Consistency.LEASE.value)),
@@ -261,8 +261,8 @@ def _fitting(draft: Draft) -> Draft:
 def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldOptions]:
     """Adjust batches and client time-outs so that a healthy cluster can keep up.
 
-    With one entry per pull over slow links, a backlog would grow all the time: nearly every call
-    would time out, so the run would prove nothing, and followers might not catch up within the
+    If each pull over a slow link fetched one entry, a backlog would grow all the time: nearly every
+    call would time out, so the run would prove nothing, and followers might not catch up within the
     time limit for settling.
     """
     node, network, disk = world.node, world.network, world.disk

@@ -92,7 +92,7 @@ class LiveRun:
         """Run until the driver has finished.
 
         Returns:
-            Why the run is incomplete ("interrupted"), or ``None`` if it is complete.
+            The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
 
         Raises:
             UnwritableHistory: The journal cannot be written.

@@ -44,7 +44,7 @@ FIRST_LEADER_S: Final = 20.0
 
 @dataclass(frozen=True, slots=True)
 class Incomplete:
-    """Why a run ended early.  The command's exit code is ``code``, unless the verdict is worse."""
+    """The reason why a run ended early. Its exit code is ``code``, unless the verdict is worse."""
 
     reason: str
     code: ExitCode
@@ -67,10 +67,10 @@ async def run_live(
     Args:
         system: The user's system that ``config`` names, as ``prepare`` returns it; ``None`` for
             Hearsay's own cluster.
-        stop_on_violation: Whether to end the run as soon as a violation is certain.
+        stop_on_violation: If true, end the run as soon as a violation is certain.
 
     Returns:
-        Why the run is incomplete ("interrupted"), or ``None`` if it is complete.
+        The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
 
     Raises:
         BadInput: There is no such workload, it cannot be judged while it runs, or the system does

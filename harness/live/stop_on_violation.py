@@ -17,7 +17,7 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos
 
 STATES_MAX = 20_000
-"""How many states may be searched for each answer; few, since the run waits for the search."""
+"""The number of states to search for each answer; few, since the run waits for the search."""
 
 
 def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:

@@ -81,7 +81,7 @@ class RunSummary:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunFilter:
-    """Conditions on runs.  A run must meet all that are not ``None``.
+    """Conditions on runs.  A run must meet all criteria that are not ``None``.
 
     Attributes:
         fault: A kind of fault that its configuration names, or "none".
@@ -157,7 +157,7 @@ class RunIndex:
     ) -> list[RunSummary]:
         """Return at most ``limit`` runs, the newest first; a negative ``limit`` means all.
 
-        With ``valid_last``, valid runs come after all others.
+        If ``valid_last`` is set, valid runs come after all others.
         """
         condition, values = _condition(which)
         first = "verdict = 'valid', " if valid_last else ""

@@ -41,7 +41,7 @@ class LogLine:
         at: Nanoseconds on the clock of the journal.
         source: One of ``SOURCES``.
         who: A node, a process of the driver ("p4"), or "" for the run as a whole.
-        text: What happened, in words.
+        text: The event, in words.
         op: The number of the operation that began or ended, if any.
     """
 

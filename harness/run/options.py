@@ -28,16 +28,16 @@ Options that are missing have the defaults of a live run; a simulated run draws 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunOption:
-    """How an option is named and described to people.
+    """The name and description of an option, as users see them.
 
     Attributes:
         help: One sentence for ``--help``.
         name: Its name on the command line, if that is not the name of the field.  ``--at-once`` is
             ``at_once`` in Python and TOML.
         plural: Another spelling for a list of values: ``workloads = ["register", "set"]``.
-        unit: Is printed after the value on pages.
+        unit: Printed after the value on pages.
         metavar: Stands for the value in ``--help``.
-        only_live: Whether simulated runs lack the option.
+        only_live: True if simulated runs lack the option.
         field, type, default: The name, type and default of its field in ``RunOptions``.
     """
 
@@ -82,7 +82,7 @@ class RunOption:
 
 
 class RunOptions(Struct, frozen=True, kw_only=True):
-    """The options of a run.  With the seed they fix the plan of a live run, not its timing."""
+    """The options of a run.  They and the seed fix the plan of a live run, not its timing."""
 
     workload: Annotated[
         str,

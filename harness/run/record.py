@@ -31,8 +31,8 @@ class Script(Struct, frozen=True, kw_only=True):
 
     Attributes:
         calls: Calls of the main phase, in order of time.
-        final_reads: Whether every worker makes the workload's final reads, too.
-        settle_max_ns: How long the healed cluster may take to come to rest.
+        final_reads: True if every worker makes the workload's final reads, too.
+        settle_max_ns: The time that the healed cluster may take to come to rest.
     """
 
     calls: tuple[ScriptedCall, ...]

@@ -57,7 +57,7 @@ PREFERRED: Final = ("raft", "linearizable")
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """What a shrunk run must still show: a kind of anomaly, found by a certain checker."""
+    """The failure that a shrunk run must still show: a kind of anomaly, and its checker."""
 
     checker: str
     kind: str
@@ -108,7 +108,7 @@ class Shrinking:
             judging: Returns the budget of the checkers for one run.
             may_go_on: Is called before each run; if it returns false, the search raises ``Spent``.
                 It is not called until ``best`` has a script of calls.
-            saw: Is called after each run.
+            saw: Called after each run.
         """
         self.best = plan
         self.failures = tuple(failures)

@@ -48,7 +48,7 @@ from hearsay.workloads.client import outcome_of
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
 LOOK_INTERVAL: Final = Nanos(100_000_000)
-"""How long to wait between two checks whether the nodes agree."""
+"""The time, in nanoseconds, between two checks whether the nodes agree."""
 
 
 class SimulatedRun:

@@ -39,7 +39,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCl
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
 
 SETTLE_MAX: Final = Nanos(120_000_000_000)
-"""How long a healed cluster may take to settle: with some seeds nodes catch up entry by entry.
+"""The time, in ns, that a healed cluster may take to settle: nodes may catch up entry by entry.
 
 The limit is generous, because waiting in virtual time costs little.
 """
@@ -47,7 +47,7 @@ The limit is generous, because waiting in virtual time costs little.
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """All that determines a simulated run: equal plans give equal runs.
+    """Everything that determines a simulated run: equal plans give equal runs.
 
     ``script`` lists the calls of the clients; without it their workload draws them from the seed.
     """
@@ -110,9 +110,9 @@ class Simulated:
     Attributes:
         events: The journal.
         traces: The events that each node recorded, by its name.
-        problem: Why the run is incomplete, or ``None``.
-        steps: How many events the scheduler executed.
-        time: How much virtual time passed, in nanoseconds.
+        problem: The reason why the run is incomplete, or ``None``.
+        steps: The number of events that the scheduler executed.
+        time: The virtual time that passed, in nanoseconds.
     """
 
     plan: Plan

@@ -35,7 +35,7 @@ class RunningSystem(SystemUnderTest, Protocol):
     """A system under test whose nodes run while its asynchronous context is entered.
 
     ``on_death`` is called when the process of a node ends although the harness did not end it.
-    Which faults can be injected depends on the further capabilities that the system implements
+    The faults that can be injected depend on the further capabilities that the system implements
     (``hearsay.system_under_test.control``).
     """
 
@@ -55,8 +55,8 @@ class RunningSystem(SystemUnderTest, Protocol):
         """Wait until the system is at rest; call it when no fault holds any more.
 
         Returns:
-            Whether it came to rest within ``seconds``; its state in words, or what keeps it from
-            resting; and in the latter case which nodes wait for which.
+            Three things: whether it came to rest within ``seconds``; its state in words, or what
+            keeps it from resting; and in the latter case which nodes wait for which.
         """
 
 

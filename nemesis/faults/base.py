@@ -38,9 +38,9 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     Attributes:
         needs: The capabilities that a system must have to suffer the fault and to recover from it.
         nodes_min: The size of the smallest cluster that can suffer it.
-        silences: Whether the node serves no requests while the fault holds, or may stop any moment.
-        removes: Whether the node does not belong to the cluster while the fault holds.
-        hits_stopped: Whether the fault may also hit a node that is not running.
+        silences: True if the node serves no requests while the fault holds, or may stop any moment.
+        removes: True if the node does not belong to the cluster while the fault holds.
+        hits_stopped: True if the fault may also hit a node that is not running.
     """
 
     needs: ClassVar[tuple[type, ...]]

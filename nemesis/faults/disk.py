@@ -70,7 +70,7 @@ class FlipBit(NodeFault, frozen=True, tag="flip-bit"):
 
 
 class LoseDisk(DiskFault, frozen=True, tag="lose-disk"):
-    """A fault that kills the target and deletes all that it had on disk.
+    """A fault that kills the target and deletes all its data.
 
     When the node is started again, it is rebuilt from the others.
     """

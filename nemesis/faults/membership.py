@@ -44,7 +44,7 @@ class _Replaceable(Reconfigurable, DiskFaulty, Killable, Protocol): ...
 class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
     """A fault that replaces the target's machines by empty ones, one after the other.
 
-    Each node is removed from the cluster, its process ends, and all that it had on disk is lost.
+    Each node is removed from the cluster, its process ends, and all its data is lost.
     The fault is undone by starting it, empty, and adding it.
     """
 

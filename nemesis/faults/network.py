@@ -159,8 +159,8 @@ class Bridge(Partition, frozen=True, tag="bridge"):
 class OneWay(Partition, frozen=True, tag="one-way"):
     """A partition that cuts links in one direction only.
 
-    ``dest`` does not hear ``source``, but ``source`` hears ``dest``.  If ``dest`` is to be drawn
-    at random, it is drawn from the nodes that are not ``source``.
+    ``dest`` does not hear ``source``, but ``source`` hears ``dest``.  A random ``dest`` is drawn
+    from the nodes that are not ``source``.
     """
 
     source: Target
@@ -182,7 +182,7 @@ class OneWay(Partition, frozen=True, tag="one-way"):
 class Shun(Partition, frozen=True, tag="shun"):
     """A partition in which the leader and the target's nodes do not hear each other.
 
-    All other nodes hear every node.  If ``target`` is to be drawn at random, it is drawn from the
+    All other nodes hear every node.  A random ``target`` is drawn from the
     nodes that do not lead.
     """
 
@@ -271,7 +271,7 @@ class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
 
 
 class SlowLinks(Imposed, frozen=True, tag="slow"):
-    """A fault that delays all that the target's nodes send and hear."""
+    """A fault that delays all messages from and to the target's nodes."""
 
     target: Target
     latency_ns: Nanos

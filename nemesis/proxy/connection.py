@@ -7,7 +7,7 @@ These laws hold for each direction:
    it, not the news that the sender closed or died.
 3. A connection that lost anything in this way, or was opened during a cut, is *damaged*.  Its
    stream has a hole, so it is aborted when the link is healed.
-4. A *deserted* side was not told that the other is gone.  All that it sends is lost, and the
+4. A *deserted* side was not told that the other is gone.  Everything it sends is lost, and the
    connection is damaged.
 5. At most ``Gate.buffer_max`` bytes, plus one read, are held; then the sender waits.
 """
@@ -221,7 +221,7 @@ class _Pipe:
         self.flush()
 
     def drop_held(self) -> None:
-        """Drop what is held, because the link was cut.  All that arrives later is lost, too."""
+        """Drop what is held, because the link was cut.  Later data is lost, too."""
         if self._held:
             self.gate.counts.bytes_dropped += self.held_bytes
             self._connection.damaged = True

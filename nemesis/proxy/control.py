@@ -35,7 +35,7 @@ from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 
 CUT: Final = Cut()
 UNDER_WAY_S: Final = 0.5
-"""How many seconds after a node was paused its earlier messages may still arrive."""
+"""The seconds after the pause of a node in which its earlier messages may still arrive."""
 
 MAIN: Final = ""
 """The name of a node's service if it has only one."""
@@ -92,7 +92,7 @@ class ProxyLayer:
             multiplexed: Tells the calls within a stream apart, if the system has such streams.
             services: The names of the services that every node has.
             opener: Identifies who connects to a shared address; shared addresses require it.
-            has_lines: Whether each message between two nodes is a line.
+            has_lines: True if each message between two nodes is a line.
 
         Raises:
             ProxyUnavailable: The operating system has run out of ports or sockets.

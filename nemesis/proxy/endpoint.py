@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 UNSENT_MAX: Final = 16384
-"""How many unsent bytes the kernel may hold for a target that does not read.
+"""The number of unsent bytes that the kernel may hold for a target that does not read.
 
 A cut cannot take back what the kernel has; this keeps it to one segment (64 KiB at most) instead of
 megabytes.

@@ -42,7 +42,7 @@ _SAID: Final = (
     ("replies_delayed", "delayed", "reply"),
     ("connections_broken", "broke", "connection"),
 )
-"""For each field of ``LinkCounts`` that is reported: its name, a verb, and the noun it counts."""
+"""The reported fields of ``LinkCounts``, each with a verb and the noun that it counts."""
 
 _MEDDLED: Final = {
     Meddling.DROP_REQUEST: "requests_dropped",

@@ -32,7 +32,7 @@ FRAME_MAX: Final = 16384
 WINDOW_FIRST: Final = 65_535
 STREAM_WINDOW: Final = 1 << 20
 CONNECTION_WINDOW: Final = 1 << 24
-"""How many bytes a peer may send ahead on all streams; ``STREAM_WINDOW`` is per stream."""
+"""The bytes that a peer may send ahead on all streams; ``STREAM_WINDOW`` is per stream."""
 GRANT_MIN: Final = 1 << 17
 """Granting fewer bytes than this is not worth a frame."""
 BLOCK_BYTES_MAX: Final = 1 << 20

@@ -76,7 +76,7 @@ class _Call:
     reply_ended: bool = False
     multiplexed: _Shared | None = None
     headed: bool = False
-    """Whether the relay has begun the answer itself, before the server did."""
+    """True if the relay has begun the answer itself, before the server did."""
 
 
 @dataclass(slots=True, eq=False)
@@ -123,12 +123,11 @@ class ConnectionRelay:
         self._first = {True: bytearray(), False: bytearray()}
         self._calls: dict[int, _Call] = {}
         self._answered: dict[int, tuple[int, _Call]] = {}
-        """For each stream to the server: its number on the client's side (0 for a copy), and its
-        call."""
+        """The client's stream number (0 for a copy) and the call of each stream to the server."""
         self._forgotten_last = 0
         """The highest client-side number of any stream that was removed from ``_answered``."""
         self._server_leaves = False
-        """Whether the server has sent GOAWAY, so that no more streams may be opened."""
+        """True if the server has sent GOAWAY, so that no more streams may be opened."""
         self._inflows: dict[int, Inflow] = {}
         self._next_stream = 1
         self._copies = 0
@@ -232,7 +231,7 @@ class ConnectionRelay:
             waiting.go()
 
     def drop_held(self, *, to_server: bool) -> bool:
-        """Drop all that is held back in one direction.  Return whether there was anything."""
+        """Drop everything held back in one direction.  Return whether there was anything."""
         lost = [waiting for waiting in self._waiting if waiting.to_server == to_server]
         self._waiting = [waiting for waiting in self._waiting if waiting.to_server != to_server]
         return (self._server if to_server else self._client).drop_waiting() or bool(lost)

@@ -35,8 +35,8 @@ class Proxy:
         Args:
             forward, backward: The two links that its connections use.
             multiplexed: Tells calls within a stream apart.
-            listens: Whether the proxy has a port of its own.
-            has_lines: Whether each message on its connections is a line.
+            listens: True if the proxy has a port of its own.
+            has_lines: True if each message on its connections is a line.
 
         Raises:
             ProxyUnavailable: The operating system has run out of ports or sockets.

@@ -71,7 +71,7 @@ class Host:
         self._on_finished: Callable[[], None] | None = None
         """The callback given to ``finish``; ``None`` until ``finish`` is called."""
         self._wake_at: Nanos | None = None
-        """When the clock will wake the host; ``None`` if no wake-up is pending."""
+        """The time at which the clock will wake the host; ``None`` if no wake-up is pending."""
 
     @property
     def node(self) -> Node:

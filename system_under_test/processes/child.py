@@ -41,10 +41,10 @@ class Death:
 class ChildProcess:
     """A process that runs ``python -m module arguments --parent PID``, where PID is this process.
 
-    It can be started again whenever it does not run. It has a session of its own, so that Ctrl-C in
-    our terminal does not reach it. Its stderr is appended to ``log``. Processes that it starts are
-    paused and killed with it. Start it from a thread that lasts, such as the main one: the kernel
-    kills the process when that thread ends (see ``die_with_parent``).
+    It can be started again whenever it is not running. It has a session of its own, so that Ctrl-C
+    in our terminal does not reach it. Its stderr is appended to ``log``. Processes that it starts
+    are paused and killed with it. Start it from a thread that lasts, such as the main one: the
+    kernel kills the process when that thread ends (see ``die_with_parent``).
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class ChildProcess:
         self._told = 0
         self._answers: dict[int, asyncio.Future[dict[str, Any]]] = {}
         self._stopped: tuple[tree.TreeProcess, ...] = ()
-        """The paused processes: this one and all that it had started."""
+        """The paused processes: this one and its descendants."""
 
     @property
     def paused(self) -> bool:
@@ -90,7 +90,7 @@ class ChildProcess:
         """Return the process ID.
 
         Raises:
-            ProcessFailed: It does not run.
+            ProcessFailed: It is not running.
         """
         if self._process is None or self._process.returncode is not None:
             raise ProcessFailed(f"{self.name} is not running")
@@ -99,8 +99,8 @@ class ChildProcess:
     async def start(self, *more: str) -> dict[str, Any]:
         """Start the process and wait until it serves; return the fields of its ready line.
 
-        ``more`` are arguments for this start only. If the process runs already, do nothing and
-        return an empty dictionary.
+        ``more`` are arguments for this start only. If the process is already running, do nothing
+        and return an empty dictionary.
 
         Raises:
             ProcessFailed: It ended, or was not ready in time and was killed.
@@ -151,7 +151,7 @@ class ChildProcess:
         does anything else.
 
         Raises:
-            ProcessFailed: It does not run, or ended before it answered.
+            ProcessFailed: It is not running, or ended before it answered.
         """
         assert self._obeys, self.name
         if self._process is None or not self.running:
@@ -175,13 +175,13 @@ class ChildProcess:
         self._asked_to_end = may
 
     async def ended(self) -> None:
-        """Wait until the process does not run."""
+        """Wait until the process is not running."""
         await self._ended()
 
     async def kill(self) -> None:
-        """Kill the process and all that it has started (SIGKILL); return when all are dead.
+        """Kill the process and its descendants (SIGKILL); return when all are dead.
 
-        Do nothing if it does not run.
+        Do nothing if it is not running.
 
         Raises:
             ProcessFailed: One of them survives.
@@ -194,8 +194,8 @@ class ChildProcess:
     async def terminate(self) -> int | None:
         """Ask the process to end (SIGTERM), and kill it if it does not; return its exit status.
 
-        Return ``None`` if it did not run. The process may be paused. Children that it leaves behind
-        are killed.
+        Return ``None`` if it was not running. The process may be paused. Children that it leaves
+        behind are killed.
         """
         if self._process is None or not self.running:
             return None
@@ -212,10 +212,10 @@ class ChildProcess:
         return self._process.returncode
 
     async def pause(self) -> None:
-        """Stop the process and all that it has started (SIGSTOP); return when none of them runs.
+        """Stop the process and its descendants (SIGSTOP); return when none of them runs.
 
         Raises:
-            ProcessFailed: It does not run, or ended, or one of them does not stop.
+            ProcessFailed: It is not running, or ended, or one of them does not stop.
         """
         pid = self.pid
         try:
@@ -230,7 +230,7 @@ class ChildProcess:
         """Let all paused processes run again (SIGCONT). Do nothing if none is paused.
 
         Raises:
-            ProcessFailed: It does not run.
+            ProcessFailed: It is not running.
         """
         _ = self.pid
         stopped, self._stopped = self._stopped, ()

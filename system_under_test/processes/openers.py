@@ -1,8 +1,8 @@
-"""Find out which node opened a connection to us: whose process has its other end (Linux only).
+"""Find the node that opened a connection to us, by the process at its other end (Linux only).
 
     accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
 
-Everybody may ask the kernel for the inode. Only root and the user of the process may ask which
+Any user may ask the kernel for the inode. Only root and the user of the process may ask which
 process has it open.
 """
 
@@ -22,7 +22,7 @@ from hearsay.system_under_test.processes.owner import read_as_owner
 _SOCK_DIAG: Final = 4
 """The netlink protocol by which the kernel describes sockets (NETLINK_SOCK_DIAG)."""
 _BY_FAMILY: Final = 20
-"""The type of a question about a socket, and of its answer (SOCK_DIAG_BY_FAMILY)."""
+"""The netlink message type of a query about a socket, and of its answer (SOCK_DIAG_BY_FAMILY)."""
 _REQUEST: Final = 1
 _ANY_COOKIE: Final = b"\xff" * 8
 _HEADER: Final = struct.Struct("=IHHII")

@@ -33,7 +33,7 @@ def die_with_parent(parent: int) -> None:
     """
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL)) != 0:
-        raise LiveError(f"cannot end with the parent process: {os.strerror(ctypes.get_errno())}")
+        raise LiveError(f"cannot set the parent-death signal: {os.strerror(ctypes.get_errno())}")
     if os.getppid() != parent:
         raise LiveError(f"process {parent} is not the parent, or has already ended")
 

@@ -21,7 +21,7 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002
 LOOKS_MAX: Final = 2_500
-"""How often to poll (5 s in total) before giving up on a process that does not stop or end."""
+"""The number of polls (5 s in total) before giving up on a process that does not stop or end."""
 _ENDED: Final = frozenset("ZXx")
 _STOPPED: Final = _ENDED | frozenset("Tt")
 

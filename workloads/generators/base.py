@@ -3,7 +3,7 @@
 Laws that every generator keeps:
 
 1. ``next`` and ``update`` depend only on their arguments: asked twice, a generator answers the
-   same.  The caller goes on with the generator that is returned.
+   same.  The caller continues with the generator that is returned.
 2. ``Invoke`` names a process of ``context.free``.
 3. ``Exhausted`` is final.  ``Pending`` is not: it holds until a call completes or until its time
    has come.
@@ -26,7 +26,7 @@ BACKLOG_INTERVALS_MAX: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """What a generator may know when it is asked.
+    """The facts that a generator may know when it is asked.
 
     ``free`` has the processes without a call in flight, the longest idle first.  A *worker* is one
     of the ``concurrency`` clients; it retires its process for a new one after an indeterminate
@@ -257,8 +257,8 @@ class Filter:
 class EachWorker:
     """Gives every worker a copy of ``original``, whose calls that worker alone makes.
 
-    If the process of a worker is retired, its next process goes on with the copy.  A copy knows of
-    no worker but its own.
+    If the process of a worker is retired, its next process continues with the copy.  A copy knows
+    of no worker but its own.
     """
 
     original: Generator

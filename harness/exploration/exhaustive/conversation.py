@@ -35,8 +35,8 @@ class Conversation:
 
     Messages to other nodes are lost.
 
-    Messages are numbered as they are sent. Those in ``lost`` are lost, and so are all that come
-    after number ``end``.
+    Messages are numbered as they are sent. The messages in ``lost`` are lost, and so are all
+    messages after number ``end``.
     """
 
     opening: Opening
@@ -66,7 +66,8 @@ def endings(
     """Return every end state that ``opening`` can lead to, each with a conversation to reach it.
 
     The nodes n0, n1 ... start in the states ``rests``. Endings in which nothing happened are left
-    out. With ``crashes``, also check that a restarted node would read back what it has written.
+    out. If ``crashes`` is set, also check that a restarted node would read back what it has
+    written.
     """
     found: dict[ConversationEnd, Conversation] = {}
     nodes = tuple(range(len(rests)))

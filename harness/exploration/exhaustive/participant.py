@@ -50,7 +50,7 @@ from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
 
 MOMENT: Final = Nanos(MS)
-"""How far a node's clock advances per event: enough to time out requests, but not elections."""
+"""The step of a node's clock per event: enough to time out requests, but not elections."""
 SILENCE: Final = Nanos(10_000_000 * MS)
 """The time after which a node has forgotten its contacts, and its lease promises have expired."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
@@ -205,8 +205,8 @@ class Participant:
     def broken_rule(self, *, crashes: bool) -> str:
         """Return the first rule that the node broke by itself, or "".
 
-        With ``crashes``, it also breaks a rule if its disk would return something other than what
-        was written.
+        If ``crashes`` is set, it also breaks a rule if its disk would return something other than
+        what was written.
         """
         if crashes and self._storage is not None:
             held = self._storage.load()

@@ -76,9 +76,9 @@ def told(step: Conversation) -> str:
     company = " and ".join(others)
     match step.opening:
         case Opening.TIME_OUT if company:
-            return f"{first} hears no leader for long, and {company} can hear it"
+            return f"{first} hears no leader for a long time, and {company} can hear it"
         case Opening.TIME_OUT:
-            return f"{first} leads, and hears nobody for long"
+            return f"{first} leads, and hears from nobody for a long time"
         case Opening.VOTE:
             return f"what {first} asked as a candidate reaches {company} only now"
         case Opening.CALL:

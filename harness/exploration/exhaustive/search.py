@@ -27,7 +27,7 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Rest
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 STATES_PER_LOOK: Final = 50
-"""How many states are expanded between two checks of the budget."""
+"""The number of states that are expanded between two checks of the budget."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,9 +35,10 @@ class Scope:
     """The bounds of a search, which determine the schedules that it tries.
 
     Attributes:
-        entries: How many different entries written by clients the logs may hold at a time.
+        entries: The number of different entries written by clients that the logs may hold at a
+            time.
         terms: The last term for which a node campaigns.
-        crashes: Whether to check that a restarted node would read back what it has written.
+        crashes: If true, check that a restarted node would read back what it has written.
         mutant: The bug that all nodes have.
     """
 
@@ -66,10 +67,10 @@ class Explored:
     """The progress or result of a search.
 
     Attributes:
-        states: How many different states it saw.
-        conversations: How many different conversations were held.
+        states: The number of different states that it saw.
+        conversations: The number of different conversations that were held.
         steps: It saw every schedule with at most this many steps.
-        complete: Whether the search is exhaustive: longer schedules reach no new state.
+        complete: True if the search is exhaustive: longer schedules reach no new state.
         broken: The rule that it found broken, or "".
         schedule: A shortest schedule that breaks it.
     """

@@ -2,7 +2,7 @@
 
 A client takes the lock, reads, works, writes, and gives the lock back.  After two seconds somebody
 else gets the lock, even if the client still works: --workload set-full --faults pause shows what is
-lost then.  With fenced=yes etcd refuses the write of a client that has lost its lock.
+lost then.  The setting fenced=yes makes etcd refuse the write of a client that has lost its lock.
 """
 
 from time import sleep

@@ -6,8 +6,8 @@ The first of several nodes is the primary, and the others follow it.  Workloads 
 and transactions.  Repeatable read is snapshot isolation here, so it allows write skew:
 --consistency-model serializable shows it.
 
-With reads=replica each node executes the transactions that only read.  Replicas are behind the
-primary, so their answers may be stale.
+The setting reads=replica makes each node execute the transactions that only read.  Replicas are
+behind the primary, so their answers may be stale.
 """
 
 from collections.abc import Sequence
@@ -134,7 +134,7 @@ class Postgres(System):
         return nodes[0]
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Wait until the replicas have all that the primary has written."""
+        """Wait until the replicas have everything that the primary has written."""
         with connected(self.primary_of(nodes[0])) as primary:
             (written,) = primary.execute("select pg_current_wal_flush_lsn()").fetchone()
         for node in nodes[1:]:

@@ -2,9 +2,9 @@
 
     hearsay run --system postgres_failover --faults partition
 
-The primary may live on and confirm transactions that the replica never gets: they are lost.  With
-synchronous=yes every commit waits for the replica, and nothing is lost.  There is one
-failover in a run, as nobody makes a new replica.
+The primary may live on and confirm transactions that the replica never gets: they are lost.
+The setting synchronous=yes makes every commit wait for the replica, and nothing is lost.  There is
+one failover in a run, as nobody makes a new replica.
 """
 
 import socket

@@ -3,8 +3,8 @@
     hearsay run --system redis --workload set-full --faults partition
 
 Three nodes or more, each a Redis and a Sentinel; workloads with reads, writes, appends and
-additions.  Replicas refuse all calls, so that clients see masters only.  With copies=1 a master
-takes a write only while another node follows it, so fewer writes are lost.
+additions.  Replicas refuse all calls, so that clients see masters only.  The setting copies=1 lets
+a master take a write only while another node follows it, so fewer writes are lost.
 """
 
 from collections.abc import Sequence

@@ -21,7 +21,7 @@ class MachineFaults:
     ``Crashable``.
 
     Subclasses set ``_processes``.  Running nodes are told on their standard input what is wrong
-    with their clocks and disks; files are damaged only while their node does not run.
+    with their clocks and disks; files are damaged only while their node is not running.
     """
 
     _processes: ClusterProcesses

@@ -237,8 +237,8 @@ class LiveSystem(Proxied, MachineFaults):
         """Wait until one node leads and all have the same log, committed and applied.
 
         Returns:
-            Whether that happened within ``seconds``; the state of the cluster in words, or what is
-            missing; and in the latter case which nodes wait for which.
+            Three things: whether that happened within ``seconds``; the state of the cluster in
+            words, or what is missing; and in the latter case which nodes wait for which.
         """
         over = deadline_after(seconds)
         while True:

@@ -27,15 +27,15 @@ import msgspec
 LINE_MAX: Final = 1 << 26
 """The longest message, in bytes."""
 UNSENT_MAX: Final = 1 << 26
-"""How many bytes may wait for one receiver; further messages are dropped."""
+"""The number of bytes that may wait for one receiver; further messages are dropped."""
 GREETING_MAX_S: Final = 10.0
-"""How long a node may take to answer one of its first messages."""
+"""The time, in seconds, that a node may take to answer one of its first messages."""
 HARNESS: Final = "hearsay"
 """The sender of the first messages."""
 
 
 class NodeLaunch(msgspec.Struct, frozen=True, kw_only=True):
-    """How to run a node.
+    """The settings with which a node is started.
 
     Attributes:
         name: The node's name.

@@ -20,11 +20,11 @@ NO_SUCH_KEY: Final = 20
 NOT_AS_EXPECTED: Final = 22
 
 REPLICAS: Final = 5
-"""How many replicas ``lww-kv`` has."""
+"""The number of replicas of ``lww-kv``."""
 CLOCKS_APART: Final = 5
 """The largest clock skew between replicas of ``lww-kv``, whose clocks tick once per write."""
 STATES_MAX: Final = 32
-"""How many of its latest versions ``seq-kv`` keeps for stale reads."""
+"""The number of recent versions that ``seq-kv`` keeps for stale reads."""
 
 
 def changed(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
@@ -94,7 +94,7 @@ class SequentialStore:
 
 
 class LastWriteWins:
-    """The service ``lww-kv``: replicas that answer alone, and keep the write with the latest time.
+    """The service ``lww-kv``: independent replicas that keep the write with the latest time.
 
     A random replica answers each request. Then a random replica sends its values to another.
     """

@@ -38,7 +38,7 @@ _MEANS: Final[Mapping[type, tuple[str, ...]]] = {
     Pausable: ("pause", "resume"),
     Partitionable: (),
 }
-"""For each capability, the ``System`` methods that it needs if Hearsay does not run the nodes."""
+"""The ``System`` methods that each capability needs if Hearsay does not run the nodes."""
 
 
 def prepare(
@@ -49,7 +49,7 @@ def prepare(
     Args:
         config: The options of the run.
         schedule: The planned faults.
-        given: The system, if it is loaded already.
+        given: The system, if it is already loaded.
 
     Returns:
         The system (``None`` for Hearsay's own cluster), and the options of the run, which now say
@@ -71,7 +71,7 @@ def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict
     """Return the ``typed`` options of a live run, completed by the defaults of its system.
 
     The result always names a workload, because ``--option`` is read according to it.  ``given`` is
-    the system, if it is loaded already.  Raises what ``load_system`` raises.
+    the system, if it is already loaded.  Raises what ``load_system`` raises.
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
     workload, nodes = OPTIONS["workload"].default, None

@@ -43,7 +43,7 @@ class GuardedSystem:
         system: The system itself.
         wrong: The mistake in the user's code, once it is certain.
         on_wrong: Called with the same text as soon as it is known.
-        has_answered: Whether any call of any client has ended with ``Ok``.
+        has_answered: True if any call of any client has ended with ``Ok``.
     """
 
     def __init__(self, system: System) -> None:
@@ -93,7 +93,7 @@ class GuardedSystem:
         return [str(word) for word in words]
 
     async def address(self, node: Node) -> tuple[str, int]:
-        """Return the IPv4 address and port at which ``node`` runs already.
+        """Return the IPv4 address and port at which ``node`` is already running.
 
         Raises:
             UserCodeFailed: ``System.address`` raised, took too long, or returned something else.
@@ -101,7 +101,7 @@ class GuardedSystem:
         told = await self._must(self.system.address, node, seconds=QUESTION_MAX_S)
         host, colon, port = str(told).rpartition(":")
         if not (colon and host and port.isdecimal()):
-            raise UserCodeFailed(f"--system: address() answered {told!r}, not 'host:port'")
+            raise UserCodeFailed(f"--system: address() returned {told!r}, not 'host:port'")
         try:
             return await asyncio.to_thread(socket.gethostbyname, host), int(port)
         except OSError as error:

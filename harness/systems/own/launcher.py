@@ -33,7 +33,7 @@ from hearsay.system_under_test.processes.owner import read_as_owner
 POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
-"""How many times to look for survivors.  A process stuck on a broken disk cannot be killed."""
+"""The number of searches for survivors. A process stuck on a broken disk cannot be killed."""
 
 MARK: Final = "HEARSAY_NODE"
 """The environment variable by which the guard recognizes the processes of a node.

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 LINE_MAX: Final = 500
-"""How many characters of a line are reported."""
+"""The number of characters of a line that are reported."""
 NO_ROOM: Final = os.strerror(errno.ENOSPC)
 
 

@@ -1,4 +1,4 @@
-"""Run a user's own system, or reach it where it runs already, with a proxy on every link."""
+"""Run a user's own system, or reach it where it already runs, with a proxy on every link."""
 
 from __future__ import annotations
 
@@ -49,20 +49,20 @@ from hearsay.workloads.client_options import Contact
 LAUNCHER: Final = "hearsay.harness.systems.own.launcher"
 POLL_INTERVAL_S: Final = 0.1
 LOOK_INTERVAL_S: Final = 0.25
-"""How often to check which node leads, and what the nodes have logged."""
+"""The seconds between two checks of which node leads, and what the nodes have logged."""
 
 CONNECT_MAX_S: Final = 2.0
 SILENCE_MAX_S: Final = 5.0
-"""How long a node that has ended may still accept connections: users' own ``kill`` may be slow."""
+"""The seconds for which an ended node may accept connections: a user's ``kill`` may be slow."""
 
 READY_MAX_S: Final = 60.0
-"""How long a node may take from accepting connections to being ready."""
+"""The time, in seconds, that a node may take from accepting connections to being ready."""
 
 RECOVERY_MAX_S: Final = 10.0
-"""How long to wait for the node of a one-node system to be ready after a restart."""
+"""The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 CLASH: Final = "libfaketime: Cannot recover"
-"""What libfaketime prints if a program asks for the time too early, as jemalloc does."""
+"""The message of libfaketime if a program asks for the time too early, as jemalloc does."""
 
 
 class OwnSystem(Proxied, Damaged):
@@ -92,7 +92,7 @@ class OwnSystem(Proxied, Damaged):
                 fault needs it.
 
         Raises:
-            BadInput: Clients are to follow the leader, and the system does not say who that is.
+            BadInput: Clients must follow the leader, but the system cannot name its leader.
         """
         if contact is Contact.LEADER and not overrides(system, "leader"):
             raise BadInput(
@@ -504,7 +504,7 @@ def _hand_over(directory: Path, user: str) -> None:
     """Make ``user`` the owner of ``directory``.
 
     Raises:
-        BadInput: There is no such user, or the user may not enter a directory above it.
+        BadInput: There is no such user, or the user cannot access a directory above it.
     """
     try:
         account = pwd.getpwnam(user)
@@ -515,8 +515,8 @@ def _hand_over(directory: Path, user: str) -> None:
         raise BadInput(f"--system: System.user is {user!r}, but there is no such user") from None
     except PermissionError as error:
         raise BadInput(
-            f"--store: the user {user!r}, who runs the nodes, may not enter {directory}; choose a"
-            " directory that everybody may enter, such as /tmp/runs"
+            f"--store: the user {user!r}, who runs the nodes, cannot access {directory}; choose a"
+            " directory that every user can access, such as /tmp/runs"
         ) from error
 
 

@@ -26,7 +26,7 @@ from hearsay.harness.wall_clock import pause
 Answer = TypeVar("Answer")
 
 BLOCKED_MAX_S: Final = 5.0
-"""How long code may block its event loop before it counts as wrong."""
+"""The time, in seconds, for which code may block its event loop before it counts as wrong."""
 
 BEAT_INTERVAL_S: Final = 0.5
 ENDING_MAX_S: Final = 1.0
@@ -59,7 +59,7 @@ class Raised(Exception):
 
     Attributes:
         said: The text without the line of code.
-        is_mistake: Whether this is a bug in the user's code, not a failure of the system.
+        is_mistake: True if this is a bug in the user's code, not a failure of the system.
     """
 
     def __init__(self, error: BaseException, place: str | None) -> None:

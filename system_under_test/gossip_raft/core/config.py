@@ -26,7 +26,7 @@ OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
 class Heartbeats(Enum):
     """The pattern of heartbeats between nodes.
 
-    ``GOSSIP``: every node sends to ``fanout`` others all that it knows. ``PLAIN``: the leader sends
+    ``GOSSIP``: every node sends what it knows to ``fanout`` others. ``PLAIN``: the leader sends
     to all, and a message describes only its sender. This is for comparison (docs/gossip.md).
     """
 
@@ -48,20 +48,20 @@ class NodeConfig:
     Attributes:
         members: The voters with which the cluster began, in an order that all nodes agree on. A
             node that is not among them joins later.
-        election_timeout_min_ns: How long a follower waits for news of its leader, and how long a
+        election_timeout_min_ns: The time that a follower waits for news of its leader, and that a
             leader keeps leading without contact with a majority. A node campaigns after a random
             time between this and ``election_timeout_max_ns`` (PROTOCOL D6).
         heartbeat_interval_ns: Time between two rounds of gossip.
         fanout: Number of random peers that get each round (all peers, if there are fewer).
-        pull_wait_ns: How long a source may hold back an answer while it has no news.
-        commit_news_delay_ns: How long a source delays news of the commit point alone, so that
-            entries can travel with it.
+        pull_wait_ns: The time for which a source may hold back an answer while it has no news.
+        commit_news_delay_ns: The time by which a source delays news of the commit point alone, so
+            that entries can travel with it.
         entries_max: Number of entries in one answer to a pull.
         batch_bytes_max: Approximate size of the entries in one answer to a pull, which always holds
             at least one: a backlog must not outgrow what a message can hold.
         request_timeout_ns: Time after which a request counts as lost, in addition to the time for
             which its answer may be held back.
-        clock_drift_max_ppm: How many millionths one node's clock may gain on another's. Only lease
+        clock_drift_max_ppm: The millionths that one node's clock may gain on another's. Only lease
             reads depend on it.
         suspicion_intervals: A node is suspected to be down after this many heartbeat intervals
             without news of it, direct or through others.
@@ -70,9 +70,8 @@ class NodeConfig:
         heartbeats: See ``Heartbeats``. Plain heartbeats need ``Shape.STAR``, because positions
             would not travel up a chain.
         shape: See ``Shape``.
-        children_max: How many nodes should pull from one node; ``None`` means any number.
-        depth_max: How many steps a node should be from the leader at most; ``None`` means any
-            number.
+        children_max: The number of nodes that should pull from one node; ``None`` means any number.
+        depth_max: The most steps that a node should be from the leader; ``None`` means any number.
         writes_waiting_max: Number of writes that a leader has appended and not yet answered.
         reads_waiting_max: Number of reads that wait to be confirmed or applied.
         uncommitted_bytes_max: Size of the entries that a leader has not yet committed.

@@ -37,7 +37,7 @@ class GossipRecord(Struct, frozen=True):
     """The state of ``node``, written by ``node`` alone and replaced only as a whole.
 
     1. It states durable facts only: it leaves the node after they are on disk.
-    2. Of two records of one node, the one with the greater (incarnation, counter) is newer. The
+    2. The record of a node with the greater (incarnation, counter) is the newer one. The
        counter grows whenever the content changes.
     3. ``term`` is the term that ``node`` was in when it wrote this. A leader counts ``last`` only
        together with it (PROTOCOL rule 6).
@@ -220,7 +220,7 @@ class Consistency(Enum):
 class PutEntries(Struct, frozen=True):
     """PutEntriesRPC: replicate ``commands`` as one entry, and answer when it is applied.
 
-    With ``acknowledge_to`` (an address) the answer goes there as ``AckEntries``, and the caller
+    If ``acknowledge_to`` names an address, the answer goes there as ``AckEntries``, and the caller
     gets ``Forwarded`` immediately. A follower then forwards the request to the leader it knows, but
     never one that another node has forwarded.
     """

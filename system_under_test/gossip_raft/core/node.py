@@ -252,7 +252,7 @@ class Node:
         return Ready(wake_at, decided, persist, persisted, tuple(told), messages, committed)
 
     def _proceed(self) -> None:
-        """Let every part do what it may do by now.
+        """Let every part of the node do the work that is due.
 
         Pulling comes last, because a pull must report the node's state at the time it leaves.
         """

@@ -149,7 +149,7 @@ class NodeState:
         self.when_leadership_ends: list[Callable[[], None]] = []
         self.when_membership_changes: list[Callable[[], None]] = []
         self.is_unsaved = True
-        """Whether ``take_persist`` has something to write."""
+        """True if ``take_persist`` has something to write."""
         self._unsaved_from: LogIndex | None = None
         self._truncate_from: LogIndex | None = None
         self._base_saved = self.log.base
@@ -312,7 +312,7 @@ class NodeState:
         the log is dropped whole.
 
         Raises:
-            InvariantViolation: We lead, and a leader has all that is committed.
+            InvariantViolation: We lead, and a leader has every committed entry.
         """
         position = snapshot.position
         if self.leads:

@@ -115,7 +115,7 @@ class SaysNotExecuted(Rules):
 class SaysExecuted(Rules):
     """A deposed leader tells clients that their requests were executed.
 
-    Mechanism: when leadership ends, every client that waits is told of success.
+    Mechanism: when leadership ends, every waiting client gets a success answer.
     Needs: a leader that is cut off with requests under way.
     Revealed by: lost writes; acknowledged entries that nobody committed.
     """
@@ -173,7 +173,7 @@ class ReadsWhatIsApplied(Rules):
 
 
 class ReadsOutliveLeadership(Rules):
-    """A deposed leader goes on with a read that it has begun, once it leads again.
+    """A deposed leader resumes a read that it had begun, once it leads again.
 
     Mechanism: the read noted the commit index when another leader was already active. That index is
         used although the leader has changed twice since.

@@ -60,14 +60,14 @@ class Mutant:
 
     Attributes:
         name: Its name in ``--bug`` and in transcripts.
-        summary: What the wrong node does, in one sentence.
+        summary: The behavior of the wrong node, in one sentence.
         breaks: The properties that fail.
         ids: Its numbers in the catalogue of known bugs (docs/zoo.md).
         needs: The conditions for it to be seen; without any, every run will do.
         nodes_min: The size of the smallest cluster in which it does harm.
-        revealed_by: What reports it in its directed schedule: invariants of the traces,
-            ``linearizability`` of what clients saw, ``claim``, or ``in-node assertion``.
-        random: Whether random runs find it in a reasonable time.
+        revealed_by: The checks that report the bug in its directed schedule: invariants of the
+            traces, ``linearizability`` of what clients saw, ``claim``, or ``in-node assertion``.
+        random: True if random runs find it in a reasonable time.
         rules: Creates the rules for the ``Node``.
         storage: Wraps the storage that the ``Host`` is given.
     """

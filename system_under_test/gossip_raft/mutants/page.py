@@ -115,7 +115,7 @@ def zoo_page(
     Args:
         steps: The number of steps in the shrunk run of each bug that has one.
         hunted: The result of the random hunts for each bug.
-        not_live: For each bug that is not hunted in live clusters, the reason.
+        not_live: The bugs that are not hunted in live clusters, each with the reason.
     """
     most = max((one.hunts for one in hunted.values()), default=0)
     counts = {

@@ -62,19 +62,20 @@ class ReservedPort:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSpec:
-    """How to run one node.
+    """The settings with which one node is started.
 
     Attributes:
-        address: Where it listens; port 0 means any free port, a new one at every start.
+        address: The address at which it listens; port 0 means any free port, a new one at every
+            start.
         peers: The addresses under which it reaches the other nodes, for instance those of proxies.
-        directory: Where it keeps its data, trace, log and configuration file.
+        directory: The directory of its data, trace, log and configuration file.
         timing, topology: These sections of the configuration file.
         bug: The wrong variant from the bug zoo to run, if any.
         seed: Seed of its election timeouts; ``None`` draws one from the OS.
         tls: The directory with its certificates; ``None`` for links without TLS.
-        metrics: Where it serves its metrics, if it does; port 0 means any free port.
+        metrics: The address at which it serves its metrics, if it does; port 0 means any free port.
         members: The first members of the cluster; ``None`` for this node and all its peers.
-        suffers: Whether the node obeys commands that impose faults on it (``runtime.faults``).
+        suffers: True if the node obeys commands that impose faults on it (``runtime.faults``).
     """
 
     id: NodeId
@@ -130,7 +131,7 @@ class NodeProcess:
         )
         self._conditions: list[MachineCondition] = []
         self._hindered: dict[MachineCondition, int | None] = {}
-        """For each condition, how many file operations were slowed or failed before it began.
+        """The number of file operations slowed or failed before each condition began.
 
         The number is ``None`` if the node was paused and could not tell.
         """
@@ -169,14 +170,14 @@ class NodeProcess:
         await self._process.kill()
 
     async def terminate(self) -> int | None:
-        """Ask the node to end gracefully; return its exit status, ``None`` if it did not run."""
+        """Ask the node to end gracefully; return its exit status, ``None`` if not running."""
         return await self._process.terminate()
 
     async def impose(self, condition: MachineCondition) -> Evidence:
         """Make ``condition`` hold until it is lifted, even if the node is started again meanwhile.
 
         For a clock condition, return how far the clock is now off. Return empty evidence for other
-        conditions, and if the node is paused or does not run.
+        conditions, and if the node is paused or is not running.
         """
         self._conditions.append(condition)
         told = await self._suffer(Impose(condition))
@@ -224,7 +225,7 @@ class NodeProcess:
         """Return by how many nanoseconds the node's clock is ahead.
 
         Raises:
-            ProcessFailed: It does not run.
+            ProcessFailed: It is not running.
         """
         off: int = (await self._process.tell(Look()))["clock_off_ns"]
         return off
@@ -249,7 +250,7 @@ class NodeProcess:
         return not self.running
 
     async def _suffer(self, command: Command) -> dict[str, Any]:
-        """Send ``command`` to the node if it runs; return its answer, or ``{}`` without one.
+        """Send ``command`` to the node if it is running; return its answer, or else ``{}``.
 
         The node may end because of the command, or have been about to end.
         """
@@ -271,7 +272,7 @@ class NodeProcess:
         """Pause the node; return when it has stopped running.
 
         Raises:
-            ProcessFailed: It does not run.
+            ProcessFailed: It is not running.
         """
         await self._process.pause()
 
@@ -279,7 +280,7 @@ class NodeProcess:
         """Let the paused node run again.
 
         Raises:
-            ProcessFailed: It does not run.
+            ProcessFailed: It is not running.
         """
         self._process.resume()
 
@@ -342,5 +343,5 @@ class GatewayProcess:
         await self._process.kill()
 
     async def stop(self) -> int | None:
-        """Ask the gateway to end gracefully; return its exit status, ``None`` if it did not run."""
+        """Ask the gateway to end gracefully; return its exit status, ``None`` if not running."""
         return await self._process.terminate()

@@ -82,8 +82,9 @@ class Configuration:
     """A valid configuration.
 
     Attributes:
-        addresses: Where each node listens, as the reader of this file reaches it; port 0 means any.
-        metrics: Where nodes serve their metrics, for those that do.
+        addresses: The address of each node, as the reader of this file reaches it; port 0 means
+            any.
+        metrics: The addresses at which nodes serve their metrics, for those that do.
         members: The first voters of the cluster; ``None`` if all nodes are.
         timing, topology: These sections as written in the file.
     """

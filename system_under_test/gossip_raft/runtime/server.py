@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import Observation
 
 HAND_OVER_MAX_S: Final = 3.0
-"""How long a node that is asked to stop may spend on handing over its leadership and on finishing.
+"""The seconds that a node that is asked to stop may take to hand over leadership and finish.
 
 It is less than the time after which ``ChildProcess.terminate`` kills it.
 """

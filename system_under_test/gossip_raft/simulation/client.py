@@ -41,8 +41,8 @@ class SimulatedClient:
     A connection to a node that is down is refused, and one to a node that goes down breaks. The
     session hears of both, as over gRPC.
 
-    With ``forwarding`` it acts as the gateway does: any node passes its writes on, and the leader
-    acknowledges them directly to the client.
+    If ``forwarding`` is set, it acts as the gateway does: any node passes its writes on, and the
+    leader acknowledges them directly to the client.
     """
 
     def __init__(

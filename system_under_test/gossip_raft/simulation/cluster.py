@@ -47,7 +47,7 @@ from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 READMISSION_MAX_NS: Final = 15_000 * MS
 FINISH_MAX_NS: Final = 3_000 * MS
-"""How long a node that is asked to end may take to finish what it has begun."""
+"""The time, in nanoseconds, that a node that is asked to end may take to finish its work."""
 LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
 """A node crashes right after a start with probability ``rare`` times this factor.
@@ -65,8 +65,8 @@ class ClockOptions:
     """The speed of simulated clocks.
 
     Attributes:
-        drift_max_ppm: How many millionths a clock gains or loses, at most.
-        drift_min_ppm: How many millionths every clock gains or loses, at least.
+        drift_max_ppm: The most millionths that a clock gains or loses.
+        drift_min_ppm: The fewest millionths that every clock gains or loses.
     """
 
     drift_max_ppm: int = 0
@@ -85,8 +85,8 @@ class WorldOptions:
 
     ``node`` has the fields of ``NodeConfig`` that differ from its defaults. ``rare`` is the
     probability, for each message and start, of an unusual event such as a long delay or a crash
-    (after FoundationDB's BUGGIFY). With ``forwarding`` clients let any node pass their writes on,
-    as the gateway does.
+    (after FoundationDB's BUGGIFY). If ``forwarding`` is set, clients let any node pass their writes
+    on, as the gateway does.
     """
 
     nodes: int = 3
@@ -138,7 +138,7 @@ class SimulatedCluster:
         self.clocks: Final = {node: self._clock(node, clocks) for node in self.nodes}
         self.traces: Final = {node: Trace() for node in self.nodes}
         self.repairs: Final[dict[NodeId, list[str]]] = {node: [] for node in self.nodes}
-        """For each node, the problems that it found on its disk when it started."""
+        """The problems that each node found on its disk when it started."""
         self.lives: Final[dict[NodeId, Life]] = {}
         self._restarts: dict[NodeId, Life] = {}
         self._administrator = SimulatedAdministrator(self.scheduler, self._leader, self._reach)

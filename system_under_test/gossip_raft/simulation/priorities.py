@@ -8,7 +8,7 @@ to chains of messages.
 
 Here nothing may wait forever, since nodes watch clocks. Instead, the lower a message's priority,
 the longer it is delayed. So the guarantee does not carry over, but the bias does: a few senders are
-slow for long, whatever the others do meanwhile, and which ones are slow changes a few times.
+slow for a long time, whatever the others do meanwhile, and which ones are slow changes a few times.
 """
 
 from __future__ import annotations
@@ -29,10 +29,11 @@ class PriorityOptions:
     """The delays of messages by priority.
 
     Attributes:
-        by_node: Whether each node has a priority, for all that it sends, or each link its own.
-        changes: How many times a random priority falls below all others.
+        by_node: True if each node has one priority for all its messages; otherwise each link has
+            its own.
+        changes: The number of times that a random priority falls below all others.
         delay_max_ns: The delay that the lowest priority adds to each message.
-        until_ns: When all delays end.
+        until_ns: The time at which all delays end.
     """
 
     by_node: bool

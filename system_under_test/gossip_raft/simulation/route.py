@@ -115,11 +115,11 @@ class Impairment:
         slow: Further delays, each of which is drawn again for every message.
         bytes_per_s, free_at: The bandwidth, 0 if unlimited; when the link has sent all it was
             given.
-        refuses: Whether all requests are refused.
-        connections_max, admitted: How many senders may be connected, and those that are.
+        refuses: True if all requests are refused.
+        connections_max, admitted: The number of senders that may be connected, and those that are.
         deserted: The senders whose requests are lost, as their connections are half-open.
-        slow_close_ns: How much later than usual the end of a connection is heard.
-        meddled: What becomes of single calls.
+        slow_close_ns: The extra time until the end of a connection is heard.
+        meddled: The conditions that hit single calls.
         waiting: Requests that wait to be overtaken.
     """
 

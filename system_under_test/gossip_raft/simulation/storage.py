@@ -34,7 +34,7 @@ from hearsay.system_under_test.names import MS, NodeId
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""
 REBUILT: Final = 1_000_000
-"""How much the incarnation grows when a disk is lost: no node starts that often."""
+"""The growth of the incarnation when a disk is lost: no node starts that often."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -269,7 +269,7 @@ class SimulatedDisk:
         return 0
 
     def repair(self) -> None:
-        """Remove all conditions. What is damaged stays damaged."""
+        """Remove all conditions. Damage is permanent."""
         self._conditions.clear()
         self._fails_next_sync = False
         self._settle()
@@ -293,7 +293,7 @@ class SimulatedDisk:
             DamagedLog: Something that was durable is damaged or lost.
         """
         if self._is_lost:
-            raise DamagedLog(0, "the log is missing, but the node has run")
+            raise DamagedLog(0, "the log is missing, but the node ran before")
         recovered = recover(self._standing(), len(self._records))
         del self._records[recovered.end :]
         if recovered.owner is None:

@@ -21,9 +21,9 @@ from hearsay.system_under_test.processes.child import Death, describe
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
 REFUSAL_MAX_S: Final = 10.0
-"""How long a node may take to be ready with damaged files; after that it has refused to start."""
+"""The seconds that a node with damaged files may take to be ready; then it counts as refusing."""
 STEADY_S: Final = 1.0
-"""How long a node must stay up to count as started: some listen before they read their files."""
+"""The seconds that a node must stay up to count as started: some listen before reading files."""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 
@@ -60,7 +60,7 @@ class Damaged:
         self._refusals: dict[str, str] = {}
         """Nodes that may end because of their disks, and why they have ended, if they did."""
         self._took: dict[NodeId, str] = {}
-        """How nodes reacted to the damage to their files, in words."""
+        """The reaction of each node to the damage to its files, in words."""
 
     @abstractmethod
     async def kill(self, node: NodeId) -> None: ...
@@ -126,7 +126,7 @@ class Damaged:
         """
         others = [one for one, files in self._files.items() if files.damaged and one != node]
         if len(others) >= max(1, minority_size(len(self._files))):
-            whose = f"files of {', '.join(others)} are damaged already"
+            whose = f"files of {', '.join(others)} are already damaged"
             why = f"{whose}, and a majority of nodes must have sound files"
             return Evidence(f"skipped, because {why}", effect=False)
         await self.kill(node)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 _MAGIC: Final = b"\x7fELF\x02\x01"
-"""How a 64-bit, little-endian ELF file begins; no other kind is examined."""
+"""The first bytes of a 64-bit, little-endian ELF file; no other kind is examined."""
 _INTERPRETER: Final = 3
 """The type of the segment that names the dynamic loader (PT_INTERP)."""
 

@@ -74,7 +74,7 @@ class _Held:
 
     Attributes:
         condition: The condition as it was imposed.
-        ahead_ns: How far it puts the clock ahead now, in nanoseconds.
+        ahead_ns: The time by which it puts the clock ahead now, in nanoseconds.
         strobe: The task that changes ``ahead_ns`` if the condition is a ``Strobing``.
     """
 

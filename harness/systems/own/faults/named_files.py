@@ -1,4 +1,4 @@
-"""Damage the files that a user's system names, while their node does not run.
+"""Damage the files that a user's system names, while their node is not running.
 
 ``System.files`` names them.  Hearsay does not know what they contain, so it does only what every
 storage engine must expect of a disk.
@@ -101,7 +101,7 @@ class NamedFiles:
     def lose_unsynced(self, syncs: SyncLog, rng: random.Random, *, torn: bool) -> Evidence:
         """Cut off the data appended since each file's last sync; keep part of it if ``torn``.
 
-        What was overwritten in place stays as it is: nobody knows what was there before.
+        Bytes that were overwritten in place stay as they are: nobody knows what was there before.
         """
         synced = syncs.sizes()
         if synced is None:

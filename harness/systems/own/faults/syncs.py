@@ -33,7 +33,7 @@ def build_library(directory: Path) -> Path:
     library = directory.resolve() / LIBRARY
     if {" ", ":"} & set(str(library)):  # LD_PRELOAD splits at these, and has no escape for them.
         raise BadInput(
-            "--store: faults of disks preload a library, whose path may contain no space or colon,"
+            "--store: disk faults preload a library, whose path may contain no space or colon,"
             f" but it is {library}; choose another directory"
         )
     compiler = shutil.which("cc")
@@ -52,7 +52,7 @@ def build_library(directory: Path) -> Path:
 
 
 class SyncLog:
-    """What the processes of one node have synced since the run began."""
+    """The record of what the processes of one node have synced since the run began."""
 
     def __init__(self, library: Path, file: Path) -> None:
         """Create ``file``, to which ``library`` will append records; any user may write to it."""

@@ -1,1 +1,1 @@
-"""What users see when they describe a system: ``System``, ``Node`` and their helpers."""
+"""The interface with which users describe a system: ``System``, ``Node`` and their helpers."""

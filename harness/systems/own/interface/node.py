@@ -28,7 +28,7 @@ class Node:
             ``address_of``.
         peers: An address for each other node ("127.0.0.1:4711"), by its name.  These addresses
             belong to this node alone: if nodes tell each other where they are, use ``address_of``.
-        directory: The node's own directory, for its data.  It exists already, belongs to
+        directory: The node's own directory, for its data.  It already exists, belongs to
             ``System.user``, and outlives the node's process.
         user: The user that runs the node; ``None`` for the one that runs Hearsay.
         prefix: The beginning of every key of this run, if your system runs elsewhere; else "".

@@ -92,10 +92,10 @@ class System(abc.ABC):
             code that one carries: "40001" (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
-        messages_are_lines: Whether nodes send each other lines, each of which is a message.  Then
+        messages_are_lines: True if nodes send each other lines, each of which is a message. Then
             ``--faults weather`` can lose, repeat and delay single messages.
-        default_workload, default_nodes: What a run uses unless it names ``--workload`` or
-            ``--nodes``; ``None`` stands for Hearsay's own default.
+        default_workload, default_nodes: The values that a run uses unless it names ``--workload``
+            or ``--nodes``; ``None`` stands for Hearsay's own default.
     """
 
     ports: Sequence[str] = ("client",)
@@ -132,7 +132,8 @@ class System(abc.ABC):
         raise NotImplementedError
 
     def address(self, node: Node) -> str | Awaitable[str]:
-        """Return where ``node`` runs already, as "host:port"; write this in place of ``command``.
+        """Return where ``node`` is already running, as "host:port"; write this in place of
+        ``command``.
 
         Clients reach the node through a proxy, so that their links can be broken.  All keys begin
         with ``node.prefix``, so that one run does not see what another has left.

@@ -48,11 +48,11 @@ class Gossip:
         self._shared = SharedMap(self.records)
         self._heard: dict[NodeId, Nanos] = {}
         self._hears_us: dict[NodeId, bool] = {}
-        """For each peer, whether its last message said that it hears us."""
+        """True for each peer whose last message said that it hears us."""
         self._digests: dict[NodeId, Digest] = {}
-        """For each node, the digest of the record that we have, with the greatest beat heard of."""
+        """The digest of our record of each node, with the highest heartbeat count that we know."""
         self.news = 0
-        """How often the records of others, or the round trips to them, have changed."""
+        """The number of changes to the records of others, or to the round trips to them."""
         self._counter = self._beat = 0
         self._said: tuple[object, ...] = ()
         """The content of our own record, without its counter."""
@@ -256,7 +256,7 @@ class Gossip:
     def envelope(self, target: NodeId, request: RequestId, body: Body) -> Message:
         """Return ``body`` in an envelope for another node. ``depart`` must have been called before.
 
-        With plain heartbeats the envelope says nothing of other nodes, except that an answer says
+        The envelope of a plain heartbeat says nothing of other nodes, except that an answer says
         what is known about the node that asked.
         """
         state = self._state

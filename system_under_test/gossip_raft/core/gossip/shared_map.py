@@ -33,10 +33,10 @@ class SharedMap:
         """Keep a reference to ``records``, our map, which the caller goes on changing."""
         self._records = records
         self._has: dict[NodeId, dict[NodeId, Version]] = {}
-        """For each peer, the records that it is known to have."""
+        """The records that each peer is known to have."""
         self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
         self._told: dict[NodeId, dict[NodeId, Digest]] = {}
-        """For each peer whose heartbeat we have not yet answered, the digest of its map."""
+        """The digest of the map of each peer whose heartbeat we have not yet answered."""
 
     def forget(self, peer: NodeId) -> None:
         """Forget ``peer``: it restarted with an empty map, or is no longer a member."""

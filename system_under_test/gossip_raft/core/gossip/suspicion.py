@@ -10,11 +10,12 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Suspicion:
     """The nodes that seem to be down.
 
-    1. A node is suspected if there is no news of it for long. Then it is probed, by us and by a few
+    1. A node is suspected if there is no news of it for a long time. Then it is probed, by us and
+    by a few
        others on our behalf.
     2. It counts as unreachable if that brings no news either.
-    3. Any news refutes both: a message or a record of the node, a later incarnation, or a greater
-       beat that others heard of.
+    3. Any news refutes both: a message or a record of the node, a later incarnation, or a higher
+       beat (heartbeat count) that others report.
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -22,7 +23,7 @@ class Suspicion:
         self._news: dict[NodeId, Nanos] = dict.fromkeys(state.peers, state.now)
         self._probed: dict[NodeId, Nanos] = {}
         self._asked: dict[NodeId, dict[NodeId, Nanos]] = {}
-        """For each node that we were asked to probe: who asked, and when."""
+        """The askers, and the times of asking, for each node that we were asked to probe."""
         self.unreachable: tuple[NodeId, ...] = ()
 
     @property

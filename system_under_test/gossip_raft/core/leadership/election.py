@@ -37,7 +37,7 @@ class Elections:
         if state.rules.may_have_promised(state.incarnation):
             self._promised_until = Nanos(state.now + state.config.election_timeout_min_ns)
         self.wake_at = state.now
-        """When to campaign, unless we lead."""
+        """The time at which to campaign, unless we lead."""
         self._postpone()
         state.when_leadership_ends.append(self._postpone)
 

@@ -18,7 +18,7 @@ class Quorum:
         self._leads_term = Term(0)
         self._since = state.now
         self.wake_at = state.now
-        """When to check the quorum, if we lead."""
+        """The time at which to check the quorum, if we lead."""
 
     def hear(self, peer: NodeId, *, hears: bool) -> None:
         """Note a direct message from ``peer``; ``hears`` says whether it hears us, too."""

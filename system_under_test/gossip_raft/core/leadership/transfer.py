@@ -45,7 +45,7 @@ class LeadershipTransfer:
         self.handover: Handover | None = None
         """The transfer under way. While there is one, ``proceed`` may have something to do."""
         self.wake_at = NEVER
-        """When the transfer under way is given up."""
+        """The time at which the transfer under way is given up."""
         state.when_leadership_ends.append(self._resume)
 
     def on_request(self, message: Message, request: TransferLeadership) -> None:

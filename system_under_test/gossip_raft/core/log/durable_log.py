@@ -1,7 +1,7 @@
 """Decide what a node may trust in the log on its disk (PROTOCOL rule 12).
 
-A log is a sequence of records, some of which may be damaged. How records are stored, and how damage
-shows, is up to the reader. At most the last write can be unfinished, therefore:
+A log is a sequence of records, some of which may be damaged. The reader decides how records are
+stored, and how damage shows. At most the last write can be unfinished, therefore:
 
 1. A damaged record with no sound record after it is a torn tail: it was never reported durable, and
    is cut off.
@@ -91,7 +91,7 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
     Args:
         records: Each with its place in the log, and ``None`` for a damaged one. After the first
             damaged record only one question matters: whether any sound record follows.
-        end: Where the log ends if all of it is sound.
+        end: The place at which the log ends if all of it is sound.
 
     Raises:
         DamagedLog: A durable record is damaged (see the laws above), or a record is out of place.
@@ -108,7 +108,7 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
             replay.add(at, record)
     end = end if damaged is None else damaged
     if not replay.is_whole:
-        raise DamagedLog(end, "the snapshot with which the log begins is damaged")
+        raise DamagedLog(end, "the log's initial snapshot is damaged")
     state = DurableState(replay.hard, tuple(replay.log), base=replay.base)
     return Recovered(owner=replay.owner, state=state, end=end, snapshot=replay.snapshot)
 

@@ -22,7 +22,7 @@ class Memberships:
 
     1. The latest in the log is in force, committed or not (Ongaro 2014, 4.1).
     2. Truncation brings back the one before.
-    3. What a snapshot covers is committed, so only the last membership in it is kept.
+    3. A snapshot covers only committed entries, so only its last membership is kept.
     """
 
     def __init__(

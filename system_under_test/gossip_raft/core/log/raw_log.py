@@ -41,7 +41,7 @@ RETENTION: Final = Retention(commands_max=10_000, bytes_max=4 * 1024 * 1024)
 class RawLog:
     """The newest raw entries, as many as the window holds.
 
-    1. What is kept depends on the entries applied and on nothing else.
+    1. Only the applied entries determine what is kept.
     2. The newest entry is kept, whatever its size, and older ones while there is room. Entries are
        never split.
     3. Commands that are no longer kept are counted.

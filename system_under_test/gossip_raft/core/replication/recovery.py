@@ -7,7 +7,7 @@ say so may still be under way. It takes no part in decisions until these two con
    gossip record of an earlier one, and we know the term of every candidate that could still win
    with a vote that we forgot.
 2. After that, a leader of our term announced a commit point of its term, and our log has it on
-   disk. So our log holds all that was committed with the help of forgotten positions.
+   disk. So our log holds every entry that was committed with the help of forgotten positions.
 
 From then on the node votes only in terms above its current one.
 (After Alagappan et al., FAST 2018.)

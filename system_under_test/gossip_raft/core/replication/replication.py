@@ -56,7 +56,7 @@ class Pull(NamedTuple):
     deadline: Nanos
     patience: Nanos | None
     due: Nanos
-    """When to repeat or give up the pull, unless its answer comes first."""
+    """The time at which to repeat or give up the pull, unless its answer comes first."""
 
 
 NOT_DENIED: Final = (Nanos(0), Nanos(0))
@@ -410,7 +410,7 @@ class HeldPull:
         term: The term of its sender.
         deadline: The latest time for the answer. The sender says how long it waits; once the commit
             point has moved, the answer is due sooner.
-        matched: Whether both logs had the same end when the pull arrived.
+        matched: True if both logs had the same end when the pull arrived.
     """
 
     request: RequestId
@@ -435,7 +435,7 @@ class Source:
         """The state of the log, commit point and term when all held pulls were last examined."""
         self.wake_at = NEVER
         self.is_asked = False
-        """Whether there may be something to ``answer``."""
+        """True if there may be something to ``answer``."""
 
     def on_pull(self, message: Message, asked: PullEntries) -> None:
         """Hold a pull until there is news. A newer pull of the same node replaces it."""

@@ -50,7 +50,7 @@ class Writes:
 
     1. Success is reported only for the exact entry, (term, index), once it is applied.
     2. Clients that wait when leadership ends hear ``Lost``: the write may or may not take effect.
-    3. What was refused was never appended, and what was appended is never refused.
+    3. A refused write was never appended, and an appended write is never refused.
     """
 
     def __init__(self, state: NodeState, machine: StateMachine) -> None:

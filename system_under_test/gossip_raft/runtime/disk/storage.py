@@ -153,9 +153,9 @@ class FileStorage:
         self._writing = False
         self._broken = False
         self.torn_bytes = 0
-        """How many bytes of a torn tail ``load`` cut off."""
+        """The number of bytes of a torn tail that ``load`` cut off."""
         self.damage: CorruptLog | None = None
-        """Why ``load`` discarded the data that it found; ``None`` if it did not."""
+        """The reason why ``load`` discarded the data that it found, or ``None``."""
 
     def load(self) -> DurableState:
         """Open the log, cut off a torn tail, and return the durable state.
@@ -264,7 +264,7 @@ class FileStorage:
         """
         identity, path = self._directory.identity, self._directory.path
         if identity.exists() or any(map(is_snapshot, path.iterdir())):
-            raise CorruptLog(self._directory.wal, 0, "the log is missing, but the node has run")
+            raise CorruptLog(self._directory.wal, 0, "the log is missing, but the node ran before")
 
     def _snapshot_of(self, recovered: Recovered) -> Snapshot | None:
         if recovered.snapshot is None:

@@ -69,8 +69,8 @@ class Done(Struct, frozen=True):
     """The answer to the command with number ``done``.
 
     Attributes:
-        clock_off_ns: By how much the clock is ahead now.
-        hindered: How many file operations were slowed or failed by our faults since the start.
+        clock_off_ns: The time by which the clock is ahead now.
+        hindered: The number of file operations slowed or failed by our faults since the start.
     """
 
     done: int

@@ -34,11 +34,11 @@ class FaultyFiles(Files):
         self._conditions: list[DiskCondition] = []
         self._fails_next_sync = False
         self.hindered = 0
-        """How many operations a condition has slowed or failed."""
+        """The number of operations that a condition has slowed or failed."""
         self._room = 0
-        """How many bytes can still be written while the disk is full."""
+        """The number of bytes that can still be written while the disk is full."""
         self._synced: dict[int, int] = {}
-        """For each open file, how many of its bytes are synced."""
+        """The number of synced bytes of each open file."""
 
     def impose(self, condition: DiskCondition) -> None:
         with self._lock:

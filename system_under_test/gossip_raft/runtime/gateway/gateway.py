@@ -228,7 +228,7 @@ class GatewayService:
         return answer.body
 
     async def statuses(self) -> Mapping[NodeId, Status | None]:
-        """Return the status of every node that any node knows; ``None`` if it is silent."""
+        """Return the status of every known node; ``None`` for one that does not answer."""
         statuses: dict[NodeId, Status | None] = {}
         while unasked := [node for node in self._connections.nodes if node not in statuses]:
             answers = await asyncio.gather(*(self.ask(node, GetStatus()) for node in unasked))

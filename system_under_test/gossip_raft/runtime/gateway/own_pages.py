@@ -33,7 +33,7 @@ class OwnPagesOnly:
 
 
 def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str] | None:
-    """Return the HTTP status and the reason if the request is to be refused, else ``None``.
+    """Return the HTTP status and the reason if the request must be refused, else ``None``.
 
     1. ``Host`` must be one of ``hosts``. Another name that resolves to 127.0.0.1 does not
        count (DNS rebinding).

@@ -63,9 +63,9 @@ class Connections:
     """
 
     opened = 0
-    """How many connections this process has opened so far."""
+    """The number of connections that this process has opened so far."""
     closed = 0
-    """How many connections this process has closed so far."""
+    """The number of connections that this process has closed so far."""
 
     def __init__(
         self, addresses: Mapping[NodeId, str], cluster: str, security: Security | None = None

@@ -122,7 +122,7 @@ _CONSISTENCY_FROM_WIRE: Final[dict[int, Consistency]] = {
 }
 
 _RECORDS_MAX: Final = 256
-"""The maximum number of cached decoded records, as strangers may send any number of names."""
+"""The most decoded records that are cached, as non-members may send any number of names."""
 
 
 class GossipRecords:

@@ -29,7 +29,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call, Respo
 FRAME_BYTES_MAX: Final = 256 * 1024
 """Limit for a message that several questions or answers share; a single one may be larger."""
 UNREAD_MAX: Final = 1_000
-"""When an asker leaves more answers than this unread, no more of its questions are read."""
+"""The number of unread answers above which no more questions of an asker are read."""
 _OVERHEAD: Final = 64
 """The most bytes that a question or an answer adds to its payload, apart from error details."""
 _CODES: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}

@@ -48,7 +48,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 IN_FLIGHT_MAX: Final = 64
 """Limit of calls under way to one address; further messages are lost at once."""
 STOP_GRACE_S: Final = 0.2
-"""How long a stopping server waits for its final errors to reach the waiting callers."""
+"""The seconds that a stopping server waits for its final errors to reach the waiting callers."""
 NO_ANSWER: Final = "no answer will come"
 """Details of the error when this node stops, or when the caller has repeated its request."""
 TERM_MAX: Final = 2**62

@@ -1,4 +1,4 @@
-"""How gRPC is used here, on both sides: methods, options of channels and servers.
+"""The use of gRPC by clients and servers: methods, and options of channels and servers.
 
 Any client can call any method as a separate RPC. Our own nodes and clients send the frequent ones
 over a stream that each connection has (``exchange``).

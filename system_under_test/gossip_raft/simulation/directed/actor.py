@@ -51,8 +51,8 @@ class Actor:
         trap: The kind of effect before which it crashes, and which occurrence of it, counted from
             now.
         damaged: The first entry on disk that fails its checksum.
-        sync_fails: Whether nothing that is written reaches the disk any more.
-        slow: Whether what is written reaches the disk only with ``sync``.
+        sync_fails: True if nothing that is written reaches the disk any more.
+        slow: True if what is written reaches the disk only with ``sync``.
     """
 
     def __init__(self, world: DirectedWorld, node: NodeId, disk: DurableState) -> None:

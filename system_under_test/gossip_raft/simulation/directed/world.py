@@ -102,7 +102,8 @@ class DirectedWorld:
     """A world in which nothing moves unless a command says so.
 
     ``rules`` are those of every node to which the transcript gives no bug. If ``obeys_rules`` is
-    false, no node gets the bug that the transcript asks for: the same story, told of correct nodes.
+    false, no node gets the bug that the transcript asks for: correct nodes then run the same
+    schedule.
 
     Attributes:
         asked, answered: The messages between clients and nodes, in order, since ``anew``.
