@@ -20,7 +20,7 @@ from hearsay.harness.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
 
 EXAMPLES = 15
-"""How many examples the default profile tries."""
+"""The number of examples that the default profile tries."""
 
 for name, examples in (("quick", EXAMPLES), ("deep", 10 * EXAMPLES)):
     settings.register_profile(

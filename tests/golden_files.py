@@ -16,7 +16,7 @@ class GoldenFiles:
     """The stored files that a test compares with.
 
     Attributes:
-        rewrites: Whether to store what the test makes instead of comparing it.
+        rewrites: If true, store what the test makes instead of comparing it.
         test: The path of the test, for the command that a failure names.
     """
 

@@ -1,4 +1,4 @@
-"""When anomalies became visible."""
+"""Tests of the times at which anomalies became visible."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from hearsay.harness.exit_codes import ExitCode
 from tests.harness.cli.hearsay import command
 
 ATTEMPTS: Final = 3
-"""How many seeds a known anomaly may take to show: the timing of a live run is its own."""
+"""The number of seeds to try for a known anomaly, since the timing of live runs varies."""
 
 JUDGED: Final = (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
 """Only after these is another seed tried: an error shall not be covered up."""
@@ -29,7 +29,7 @@ class Trial:
 
     Attributes:
         arguments: The arguments of ``hearsay run``.
-        found: What the verdict must name, with its evidence; "" if the run must be valid.
+        found: The text that the verdict must name, with its evidence; "" if the run must be valid.
     """
 
     arguments: str
@@ -134,12 +134,12 @@ TRIALS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What came of a trial.
+    """The result of a trial.
 
     Attributes:
-        is_expected: Whether the verdict is the known one.
-        runs: How many runs that took.
-        said: All that the last of them printed.
+        is_expected: True if the verdict is the known one.
+        runs: The number of runs that the trial took.
+        said: The output of the last run.
     """
 
     is_expected: bool

@@ -77,7 +77,7 @@ DECIDED_FAST = tuple(condition for condition in CONDITIONS if condition != "sequ
 
 
 class Defect(Enum):
-    """What a wrong cluster does to some of its requests."""
+    """The mistake that a wrong cluster makes in some of its requests."""
 
     LOSES = auto()
     """The last command of a write is answered but not executed."""
@@ -95,14 +95,15 @@ class Defect(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Manners:
-    """How the cluster treats its clients.
+    """The behavior of the cluster toward its clients.
 
     Attributes:
         refused, unanswered: The share of requests that are refused, and that get no answer.
         latency: The longest time that a message takes, in nanoseconds.
         lag: The longest time by which a replica is behind, in nanoseconds.
-        defect, wrong: What is wrong with the cluster, and the share of requests that suffer it.
-        interrupted_at: When the user interrupts the run, in nanoseconds since its start.
+        defect, wrong: The bug of the cluster, and the share of requests that suffer it.
+        interrupted_at: The time at which the user interrupts the run, in nanoseconds since its
+            start.
     """
 
     refused: float = 0.05

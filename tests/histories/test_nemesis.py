@@ -1,4 +1,4 @@
-"""What Jepsen's nemesis did is read as faults, with the times at which they held."""
+"""The operations of Jepsen's nemesis are read as faults, with the times at which they held."""
 
 from __future__ import annotations
 

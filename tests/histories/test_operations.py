@@ -1,4 +1,4 @@
-"""How the entries of other tools' histories are paired to operations."""
+"""Tests of how the entries of other tools' histories are paired into operations."""
 
 from __future__ import annotations
 

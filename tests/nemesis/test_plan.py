@@ -141,7 +141,7 @@ def test_one_node_cannot_be_partitioned() -> None:
 
 
 def test_no_time_is_refused() -> None:
-    with pytest.raises(ImpossiblePlan, match="until_ns: 0 is not above 0"):
+    with pytest.raises(ImpossiblePlan, match="until_ns: 0 is not positive"):
         plan(random.Random(0), ["kill"], THREE, Nanos(0))
 
 

@@ -93,7 +93,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
         ('"4 s"', '"4 hours"', "6: lasts: '4 hours' is not a time"),
         ('"4 s"', '"-4 s"', "6: lasts: '-4 s' is negative"),
         ('latency = "30 ms"\n', "", "16: latency: is missing"),
-        ('"30 ms"', '"0 ms"', "21: latency: 0 is not above 0"),
+        ('"30 ms"', '"0 ms"', "21: latency: 0 is not positive"),
         ('"30 ms"', "30.5", "21: latency: 30.5 is not a time"),
         ('jitter = "500 us"', 'juttir = "500 us"', "22: juttir: unknown field; choose one of at,"),
         ('"leader"', '"leader"\nhow = { condition = "cut", los = 1 }', "9: los: unknown field"),

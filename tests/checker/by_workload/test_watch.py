@@ -103,7 +103,7 @@ WRONG = {
         "process 1 saw event 1 of x, although process 0 failed to write it",
     ),
 }
-"""For each guarantee a history that breaks it, the anomaly, and what is said about it."""
+"""A history that breaks each guarantee, its anomaly, and the words that describe it."""
 
 RIGHT = {
     "ordered and complete": WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 7, 2, 7, 3, 9, 4] [6, 7]",

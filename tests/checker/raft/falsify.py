@@ -21,7 +21,7 @@ E = TypeVar("E", bound=TraceEvent)
 
 Traces: TypeAlias = Mapping[str, Sequence[NodeEvent]]
 Told: TypeAlias = NodeEvent | tuple[NodeEvent, ...]
-"""What a trace says instead of an event."""
+"""The false events that a trace holds instead of a true one."""
 
 
 class NoSuchEvent(LookupError):

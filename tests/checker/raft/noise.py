@@ -29,7 +29,7 @@ ACTIONS = (
 
 
 def noisy_cluster(rng: random.Random) -> tuple[Script, ...]:
-    """Make one to four nodes. How often they misbehave is drawn, too, from never to often."""
+    """Make one to four nodes. Their rate of misbehavior is drawn, too, from never to often."""
     nodes = cluster(rng.randint(1, 4))
     wild = rng.choice((0.0, 0.03, 0.1, 0.4))
     for _ in range(rng.randint(3, 40 * len(nodes))):

@@ -283,7 +283,7 @@ def replicate(leader: Script, *followers: Script) -> None:
 
 
 def settle(leader: Script, *followers: Script) -> None:
-    """Replicate, commit and apply all that the leader has."""
+    """Replicate, commit and apply all entries of the leader."""
     replicate(leader, *followers)
     leader.commit_to(len(leader.log), leads=True)
     for node in (leader, *followers):

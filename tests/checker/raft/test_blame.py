@@ -1,4 +1,4 @@
-"""Which node is blamed for a violation, and which of several violations is told first."""
+"""Tests of which node is blamed for a violation, and which violation is reported first."""
 
 from __future__ import annotations
 

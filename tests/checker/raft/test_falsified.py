@@ -26,7 +26,7 @@ GOOD: Final = Campaign(
 )
 SEEDS: Final = (0, 2, 6, 7)
 PLACES: Final = 2
-"""How many runs each lie is told in."""
+"""The number of runs in which each lie is told."""
 PAGE: Final = Path(__file__).parents[3] / "docs" / "protocol.md"
 TABLE: Final = "| lie | why no invariant sees it |\n|---|---|\n"
 

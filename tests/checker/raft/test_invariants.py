@@ -1,4 +1,4 @@
-"""For each invariant: a violation that must be found, and its closest legal neighbor."""
+"""Tests of each invariant: a violation that must be found, and its closest legal neighbor."""
 
 from __future__ import annotations
 

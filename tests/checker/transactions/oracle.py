@@ -139,7 +139,7 @@ def is_visible(history: History, *, transitively: bool, sessions: bool = False) 
 
 
 class _Past(NamedTuple):
-    """What is committed so far: the versions of each key, and whom each transaction knew of."""
+    """The committed state: the versions of each key, and the transactions that each one knew of."""
 
     versions: Versions
     known: Mapping[int, frozenset[int]]

@@ -1,4 +1,4 @@
-"""How commands describe verdicts."""
+"""Tests of how commands describe verdicts."""
 
 from __future__ import annotations
 

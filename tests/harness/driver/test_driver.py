@@ -1,4 +1,4 @@
-"""The driver, obeyed in virtual time."""
+"""Tests of the driver, whose effects are carried out in virtual time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a run is judged by: what its user asks, else what its system promises."""
+"""A run is judged by what its user asks for, or else by what its system promises."""
 
 from __future__ import annotations
 

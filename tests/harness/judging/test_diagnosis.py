@@ -1,4 +1,4 @@
-"""What the traces of nodes prove about wrong answers."""
+"""Tests of what the traces of nodes prove about wrong answers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How long a simulated cluster may take to elect a leader, given its settings."""
+"""Tests of the time that a simulated cluster may take to elect a leader, given its settings."""
 
 from __future__ import annotations
 

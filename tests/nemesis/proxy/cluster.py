@@ -153,7 +153,7 @@ class Cluster:
             await peer.until(lambda peer: peer.lost)
 
     async def dial(self, source: str, target: str) -> Peer:
-        """Open a connection and return its near end; there may be nobody at the other."""
+        """Open a connection and return its near end; the far end may have no listener."""
         near = await dial(self.layer, source, target)
         self._nears.append(near)
         return near

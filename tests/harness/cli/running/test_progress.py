@@ -1,4 +1,4 @@
-"""Whoever watches a live run can tell what it waits for, and for how long."""
+"""A user who watches a live run can tell what it waits for, and for how long."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What ``hearsay run`` does around its runs."""
+"""Tests of what ``hearsay run`` does around its runs."""
 
 from __future__ import annotations
 

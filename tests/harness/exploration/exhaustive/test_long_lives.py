@@ -53,7 +53,7 @@ class Life:
         return with_rests([CensusNode()] * NODES, range(NODES), rests)
 
     def go_on(self) -> None:
-        """Let one thing happen."""
+        """Advance the cluster by one event."""
         late = [
             message
             for node, asked in self._asked.items()

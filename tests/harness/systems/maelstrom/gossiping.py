@@ -1,6 +1,6 @@
 """A Maelstrom node for broadcast and g-set: it tells the others which messages it has.
 
-It does so again and again, so that nothing is lost for good.  With ``--once`` it passes each
+It does so again and again, so that nothing is lost for good.  ``--once`` makes it pass each
 message on a single time, which loses messages in a partition.
 """
 

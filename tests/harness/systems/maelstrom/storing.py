@@ -1,7 +1,7 @@
 """A Maelstrom node for all workloads, which keeps its state in the service lin-kv.
 
-Every request reads the state, changes it, and writes it back if nobody else has meanwhile.  With
-``--stale`` a node answers reads from the state that it has seen last.
+Every request reads the state, changes it, and writes it back if nobody else has meanwhile.
+``--stale`` makes a node answer reads from the state that it has seen last.
 """
 
 import json

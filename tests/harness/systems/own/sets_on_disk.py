@@ -102,7 +102,7 @@ class SetsOnDisk(System):
     checksums: bool = True
     syncs: bool = True
     stays: bool = True
-    """Whether a node goes on if it cannot write."""
+    """True if a node goes on if it cannot write."""
 
     def command(self, node: Node) -> list[str]:
         options = map(str, (self.checksums, self.syncs, self.stays))

@@ -1,4 +1,4 @@
-"""A system of a user's own, as the page on testing your own system describes it."""
+"""A user's own system works as ``docs/your-own-system.md`` describes."""
 
 from __future__ import annotations
 

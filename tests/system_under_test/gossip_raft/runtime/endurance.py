@@ -46,7 +46,8 @@ class Endured:
     """The result of an endurance run.
 
     Attributes:
-        kills: How many nodes were killed in ``seconds``; ``starting`` of them did not serve yet.
+        kills: The number of nodes that were killed in ``seconds``; ``starting`` of them did not
+            serve yet.
         deaths: Nodes that died without being killed: there must be none.
         missing: Keys whose write was acknowledged, but is gone.
     """

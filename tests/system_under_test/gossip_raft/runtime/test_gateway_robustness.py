@@ -146,7 +146,7 @@ async def put_until_known(http: httpx.AsyncClient, value: object, key: str) -> i
 
 
 async def written(cluster: LiveCluster, http: httpx.AsyncClient) -> list[object]:
-    """Return the log, after a read that waits for all that is committed."""
+    """Return the log, after a read that waits for all committed entries."""
     await cluster.leader()
     for _ in range(20):
         objects: list[object] = (await http.get("/log")).json()

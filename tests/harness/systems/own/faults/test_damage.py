@@ -93,7 +93,7 @@ async def test_only_a_minority_has_damaged_files(tmp_path: Path) -> None:
         first = await inject(FlipBit(Named((NodeId("n1"),))), system, random.Random(1))
         await undo(first, system)
         second = await inject(FlipBit(Named((NodeId("n2"),))), system, random.Random(1))
-        assert "skipped, because files of n1 are damaged already" in second.detail
+        assert "skipped, because files of n1 are already damaged" in second.detail
         did = await undo(second, system)
         assert did.effect is False
         assert did.words == second.detail

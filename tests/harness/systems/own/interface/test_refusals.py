@@ -23,7 +23,7 @@ class Status(Enum):
 
 
 class Inner:
-    """What Kafka's client puts into its exception."""
+    """The object that Kafka's client puts into its exception."""
 
     def __repr__(self) -> str:
         return "Inner()"

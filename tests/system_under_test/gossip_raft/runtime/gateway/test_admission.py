@@ -1,4 +1,4 @@
-"""How much a gateway accepts at a time, and how it refuses what is too much."""
+"""Tests of how much a gateway accepts at a time, and how it refuses what is too much."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Real in-process nodes behind mutual TLS: who is heard, and who is refused."""
+"""Real in-process nodes behind mutual TLS: which peers are accepted, and which refused."""
 
 from __future__ import annotations
 
