@@ -21,7 +21,7 @@ PACKAGES = (
     "tests",
 )
 LOOKED_AT = (
-    *(ast.FunctionDef, ast.AsyncFunctionDef, ast.Call),
+    *(ast.FunctionDef, ast.AsyncFunctionDef, ast.Call, ast.Expr),
     *(ast.Import, ast.ImportFrom, ast.ExceptHandler),
 )
 
@@ -42,7 +42,7 @@ def parsed(path: Path) -> ast.Module:
 
 @cache
 def nodes(path: Path) -> tuple[ast.AST, ...]:
-    """Return all that rules look at: a file's functions, calls, imports and exception handlers.
+    """Return the nodes that rules look at: functions, calls, docstrings, imports and handlers.
 
     Walking through every file takes a second, and half a dozen rules want to.
     """

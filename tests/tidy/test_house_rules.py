@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
@@ -56,9 +57,15 @@ LEANING = frozenset(
     {
         *("as", "at", "by", "for", "from", "in", "of", "on", "than", "to", "until", "with"),
         *("her", "his", "it", "its", "one", "our", "that", "their", "them", "they", "your"),
-        *("what", "when", "where", "which", "who", "whom", "whose"),
+        *("how", "what", "when", "where", "whether", "which", "who", "whom", "whose"),
         *("also", "and", "anywhere", "if", "likewise", "only", "or", "so", "such", "then", "there"),
     }
+)
+# No docstring begins with one of these, nor does an entry under "Args:" or "Attributes:".
+FRAGMENT = re.compile(
+    r"(?:\A|^ +\w+(?:, \w+)*: )"
+    r"(By|For|From|How|Of|Per|What|When|Where|Whether|Which|Who|Whom|Whose|Why|With)\b",
+    re.MULTILINE,
 )
 
 
@@ -109,6 +116,17 @@ def _bad_docstrings(name: str, found: Iterable[ast.AST]) -> Iterator[str]:
                     f"{name}:{node.lineno}: {node.name}: begin the docstring with a verb"
                     ' ("Return ..."), or add the verb to tests/tidy/verbs.txt'
                 )
+
+
+def _fragmentary_docstrings(name: str, found: Iterable[ast.AST]) -> Iterator[str]:
+    """Yield each docstring of any kind, or entry of one, that does not begin with its subject."""
+    for node in found:
+        match node:
+            case ast.Expr(value=ast.Constant(value=str(said))):
+                for word in FRAGMENT.findall(said):
+                    yield f"{name}:{node.lineno}: {word}: name the thing first (The number of ...)"
+            case _:
+                pass
 
 
 def _bad_help(command: Any, *path: str) -> Iterator[str]:
@@ -192,6 +210,27 @@ def test_a_planted_docstring_is_seen(docstring: str, is_good: bool) -> None:
     assert [problem[:15] for problem in _bad_docstrings("planted.py", ast.walk(tree))] == (
         [] if is_good else ["planted.py:2: f"]
     )
+
+
+def test_docstrings_name_their_subject_first() -> None:
+    assert [
+        problem
+        for path in python_files()
+        for problem in _fragmentary_docstrings(relative(path), nodes(path))
+    ] == []
+
+
+def test_a_planted_docstring_without_a_subject_is_seen(tmp_path: Path) -> None:
+    planted = tmp_path / "planted.py"
+    planted.write_text(
+        '"What nodes do."\n'
+        "class C:\n"
+        '    """Formats of a run.\n\n    Attributes:\n        a, b: Whether it ended.\n    """\n'
+        "    wait = 1\n"
+        '    "How long to wait."\n'
+    )
+    found = _fragmentary_docstrings("", nodes(planted))
+    assert [problem.split(": ")[1] for problem in found] == ["What", "Whether", "How"]
 
 
 def test_help_is_never_a_fragment() -> None:
