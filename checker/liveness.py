@@ -23,7 +23,7 @@ SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
 """Faults that lose no data that a node was told is durable."""
 
 ELECTIONS_TOLD: Final = 3
-"""How many of the latest elections to describe when the cluster does not settle."""
+"""The number of recent elections to describe when the cluster does not settle."""
 
 
 def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
@@ -120,7 +120,7 @@ def _forgotten(
 
 
 def _stuck(event: Settled) -> tuple[str, ...]:
-    """Return the nodes that are stuck without waiting for another; without any, all that wait."""
+    """Return the nodes that are stuck without waiting for another, or else all waiting nodes."""
     by_themselves = [wait for wait in event.waits if not wait.awaits]
     return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))
 

@@ -71,7 +71,7 @@ def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) 
     Logs are compared by their last entries, which is enough where log matching holds.
 
     Args:
-        traces: By node, all its events.  Their times must be on one clock, as in a simulation.
+        traces: All events of each node. Their times must be on one clock, as in a simulation.
         events: The journal, which lists the faults.
 
     Cost: O(n) in the number of events, each change O(number of nodes).
@@ -130,7 +130,7 @@ class _Cluster:
         # The index and term of an entry determine the term of the entry before it (log matching).
         self._before: dict[tuple[int, int], int] = {}
         self._faults: dict[int, tuple[int, tuple[str, ...]]] = {}
-        """By number, the group of each active fault and the nodes that it hit."""
+        """The group of each active fault and the nodes that it hit, by its number."""
 
     def take(self, name: str, event: _Told | FaultBegan | FaultEnded | NodeDied) -> None:
         match event:

@@ -19,7 +19,7 @@ def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -
     """Judge a run by what its nodes say they did.
 
     Args:
-        traces: By node, all its events in its own order, restarts included.
+        traces: All events of each node in its own order, restarts included.
         budget: Only ``deadline`` applies; memory grows with the log entries alone.
 
     Returns:

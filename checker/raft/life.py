@@ -67,12 +67,12 @@ class Point(Generic[T]):
 
 
 Steps: TypeAlias = Mapping[str, tuple[Point[T], ...]]
-"""For each node, the changes of one value (such as its term), ascending by the node's clock."""
+"""The changes of one value (such as the term) at each node, ascending by the node's clock."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterLife:
-    """What the nodes of a cluster did over time.
+    """The record of what the nodes of a cluster did over time.
 
     Leaderships, boots and ends ascend by time.  The times of different nodes can be compared for
     drawing only, and only if the nodes share a clock.  The life of a killed node ends with its last

@@ -53,7 +53,8 @@ class RaftMonitor:
     1. Feed each node's events in its own order; nodes may be interleaved in any way.  The order
        between nodes never changes which invariants are violated, only which violation is found
        first and how many are counted.
-    2. What is found while feeding is final.  ``finish`` adds what only the end of the traces can
+    2. A violation that is found while events are fed in is final.  ``finish`` adds what only the
+    end of the traces can
        show; it may be called at any time, repeatedly.
     3. State machines are rebuilt from the log: after each boot a node applies from index 1, or from
        the entry after its snapshot.

@@ -1,4 +1,4 @@
-"""How commands react to Ctrl-C and SIGTERM."""
+"""The reaction of commands to Ctrl-C and SIGTERM."""
 
 from __future__ import annotations
 

@@ -173,9 +173,9 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
     """Add the options of a run to a command, which receives them in a dictionary, by name.
 
     Args:
-        live: Whether the command makes live runs.  Only then do options have defaults: a simulated
-            run draws missing options from its seed.  Simulated runs also lack the options that
-            only live runs have.
+        live: True if the command makes live runs. Only then do options have defaults: a simulated
+            run draws missing options from its seed. Simulated runs also lack the options that only
+            live runs have.
     """
 
     def wrap(command: Command) -> Command:

@@ -129,8 +129,8 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
     """Yield all violations, the first of each kind in full, and what is inconclusive.
 
-    If there is neither, yield what each checker has judged.  Nothing is repeated that the overall
-    verdict, which is printed above, says already.
+    If there is neither, yield what each checker has judged.  The overall verdict is printed above,
+    and is not repeated.
     """
     yield from _invalid_lines(verdicts, history)
     whole = combine(verdicts.values())

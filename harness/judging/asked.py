@@ -28,14 +28,14 @@ _SERIAL: Final[Mapping[str, str]] = {
     LINEARIZABLE: "strict-serializable",
     Condition.SEQUENTIAL.value: "strong-session-serializable",
 }
-"""For each consistency condition of single objects, the equivalent isolation level."""
+"""The isolation level that is equivalent to each consistency condition of single objects."""
 
 _SINGLE: Final[Mapping[str, str]] = {
     **{model: condition for condition, model in _SERIAL.items()},
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
-"""For each isolation level, the condition that it implies for single operations on one object."""
+"""The condition that each isolation level implies for single operations on one object."""
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:

@@ -19,7 +19,7 @@ ROUNDS_MIN: Final = 8
 SELDOM: Final = 1e-5
 """The accepted probability that a correct cluster splits its votes for longer than is promised."""
 BACKLOG: Final = 1_000
-"""How many entries, or chunks of a snapshot, a node may lack when it comes back."""
+"""The number of entries, or chunks of a snapshot, that a node may lack when it comes back."""
 ENTRY_BYTES_MIN: Final = 32
 """Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
 
@@ -29,9 +29,9 @@ class Promises:
     """Bounds that a cluster promises to keep; ``None`` means that there is no bound to judge by.
 
     Attributes:
-        patience: How long nodes that no fault disturbs may take to elect a leader, to step down
-            as an isolated leader, and to commit an entry.
-        backlog_max: How many uncommitted entries of its own term a leader may hold.
+        patience: The time that nodes that no fault disturbs may take to elect a leader, to step
+            down as an isolated leader, and to commit an entry.
+        backlog_max: The number of uncommitted entries of its own term that a leader may hold.
     """
 
     patience: Patience | None = None

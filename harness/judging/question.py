@@ -46,7 +46,7 @@ Contents: TypeAlias = Mapping[str, Value] | Value
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckOptions:
-    """How the user wants a history to be judged, as typed.
+    """The options for judging a history, as the user typed them.
 
     Attributes:
         model: A sequential model; never together with ``workload``.
@@ -54,11 +54,11 @@ class CheckOptions:
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
         condition: "linearizable", or a weaker condition; ``None`` if the user named none.
-        staleness_max_seconds: How stale a read may be, for bounded staleness.
-        jobs: How many keys are searched in parallel.
+        staleness_max_seconds: The staleness that a read may have, for bounded staleness.
+        jobs: The number of keys that are searched in parallel.
         consistency_models: The isolation that transactions must have, such as "serializable".
-        sequential_keys, linearizable_keys: Whether the transaction checker may assume that each
-            key by itself is sequentially consistent, or linearizable.
+        sequential_keys, linearizable_keys: True if the transaction checker may assume that each key
+            by itself is sequentially consistent, or linearizable.
     """
 
     model: str | None = None
@@ -88,17 +88,17 @@ NOTHING_ASKED: Final = CheckOptions()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Question:
-    """How a history is judged.
+    """The way in which a history is judged.
 
     Attributes:
         name: The command-line option that selects these checkers, such as "--model register".
-        form: How other tools write such histories.
+        form: The form in which other tools write such histories.
         checkers: The checkers that judge it.
-        is_default: Whether neither the user nor the file named a model or a workload.
-        is_run: Whether the history is the journal of a run with this workload.  It is then judged
-            by the options of the run.
+        is_default: True if neither the user nor the file named a model or a workload.
+        is_run: True if the history is the journal of a run with this workload. It is then judged by
+            the options of the run.
         initial: The initial contents of objects; ``None`` if they began empty.
-        is_initial_seen: Whether the first read of each object gives its initial contents instead.
+        is_initial_seen: True if the first read of each object gives its initial contents instead.
     """
 
     name: str

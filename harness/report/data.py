@@ -35,9 +35,9 @@ class ReportData:
         cluster: The life of the nodes according to their traces, on the clock of the history.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         messages: Messages between clients and nodes, at least those around the violations.
-        routes: Which nodes an operation went to and who answered it, by the operation's index, as
-            far as that is known.
-        is_timed: Whether times are nanoseconds.  Otherwise they only number the events in order.
+        routes: The nodes that an operation went to and the one that answered it, by the operation's
+            index, as far as that is known.
+        is_timed: True if times are nanoseconds. Otherwise they only number the events in order.
     """
 
     run_name: str
@@ -55,7 +55,7 @@ class ReportData:
 
 @dataclass(frozen=True, slots=True)
 class AnomalySpan:
-    """When an anomaly became visible (``at``), and the interval in which it arose.
+    """The time at which an anomaly became visible (``at``), and the interval in which it arose.
 
     All times are nanoseconds since the start of the run.
     """

@@ -29,7 +29,7 @@ def write_file_report(
 
     Args:
         file: The history file.
-        reading: What the file holds.
+        reading: The contents of the file.
         history: The history as it was judged, perhaps with initial contents.
         verdicts: The verdict of each checker, by its name.
         judged_by: The option that chose the checkers, such as "--model register".

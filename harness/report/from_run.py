@@ -45,7 +45,7 @@ class Stored:
     Attributes:
         analysis: The analysis with its diagnoses.
         report: The path of the report, or why there is none.
-        unsaved: Why the verdict was not saved; empty if it was.
+        unsaved: The reason why the verdict was not saved; empty if it was.
     """
 
     analysis: Analysis

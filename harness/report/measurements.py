@@ -21,12 +21,12 @@ FAILED: Final = OUTCOMES.index("fail")
 INDETERMINATE: Final = OUTCOMES.index("info")
 
 BUCKETS_MAX: Final = 120
-"""How many buckets of time a plot has at most; it is about 1,100 pixels wide."""
+"""The largest number of time buckets in a plot, which is about 1,100 pixels wide."""
 
 BUCKETS_MIN: Final = 10
 
 OPS_PER_BUCKET: Final = 8
-"""How many operations a bucket should hold on average, so that its quantiles mean something."""
+"""The average number of operations that a bucket needs for meaningful quantiles."""
 
 QUANTILES: Final = (0.5, 0.95, 0.99, 1.0)
 

@@ -150,9 +150,9 @@ class _Recorded:
     """An index of when nodes campaigned, won elections, and appended and committed entries.
 
     Attributes:
-        candidacies: When a node became a candidate, by node and term.
-        victories: When a node became leader, by node and term.
-        appended: When a node appended an entry: by node, then by index and term.
+        candidacies: The time at which a node became a candidate, by node and term.
+        victories: The time at which a node became leader, by node and term.
+        appended: The time at which a node appended an entry: by node, then by index and term.
     """
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:

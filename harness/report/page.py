@@ -38,7 +38,7 @@ SCRIPT: Final = "report.js"
 STYLES: Final = ("uPlot.min.css", "report.css")
 
 ANOMALIES_MAX: Final = 50
-"""How many anomalies are shown with their evidence; a broken node can cause thousands."""
+"""The number of anomalies shown with their evidence; a broken node can cause thousands."""
 
 DETAIL_LINES_MAX: Final = 60
 
@@ -77,10 +77,10 @@ class AnomalyView:
 
     Attributes:
         number: Its place on the page, counted from 0.
-        is_first: Whether it is the first of its kind.
+        is_first: True if it is the first of its kind.
         checker: The checker that found it.
         rule: The rule that it breaks.
-        span: When it happened, or ``None`` if that is unknown.
+        span: The time at which it happened, or ``None`` if that is unknown.
         drawing: Its operations in time, unless it is a cycle.
         cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
     """

@@ -38,10 +38,10 @@ from hearsay.system_under_test.names import MS
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
 TIMELINE_OPS_MAX: Final = 100_000
-"""How many operations are drawn one by one; rates and quantiles are always made from all."""
+"""The number of operations drawn one by one; rates and quantiles are always made from all."""
 
 ROWS_MAX: Final = 40
-"""How many clients can be seen at a glance, each on a row."""
+"""The number of clients that can be seen at a glance, each on a row."""
 
 UNKNOWN: Final = -1
 """Stands for the latency of an operation without an answer, and for a missing text or moment."""

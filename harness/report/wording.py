@@ -15,7 +15,7 @@ from hearsay.histories.op import FOREVER, SECOND, Op
 from hearsay.histories.quantities import describe_duration
 
 TEXT_MAX: Final = 200
-"""How many characters of a value or reason are shown; the history file has all of them."""
+"""The number of characters shown of a value or reason; the history file has all of them."""
 
 
 def visible(text: str) -> str:

@@ -15,7 +15,7 @@ from typing import Final
 from hearsay.harness.report.wording import shortened
 
 LINES_MAX: Final = 400
-"""How many lines of a file fit on one page."""
+"""The number of lines of a file that fit on one page."""
 
 LINE_CHARACTERS_MAX: Final = 2_000
 

@@ -40,7 +40,7 @@ class Check:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Measured:
-    """How many operations of one kind there were, and how long the answered ones took."""
+    """The number of operations of one kind, and the latencies of the answered ones."""
 
     f: str
     ok: int
@@ -71,7 +71,7 @@ class RunPage:
 
 
 def page_of(run: RunDirectory) -> RunPage:
-    """Read all that the page of ``run`` shows.  Broken files become ``problems`` on the page."""
+    """Read the contents of the page of ``run``.  Broken files become ``problems`` on the page."""
     problems: list[str] = []
     record, verdicts, history = None, None, None
     try:

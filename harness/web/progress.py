@@ -42,16 +42,16 @@ _BYTES_AT_ONCE: Final = 4 << 20
 
 
 class Progress(Struct, frozen=True, kw_only=True):
-    """How far a run has come.
+    """The progress of a run so far.
 
     Attributes:
-        time: When the latest event happened, in nanoseconds since the start of the run.
+        time: The time of the latest event, in nanoseconds since the start of the run.
         ok, failed, unknown: The number of operations with each outcome.
         leader: The node that was elected last, with its term; empty if no trace shows an election.
         faults: The faults that are active now.
-        seconds: For each of the latest seconds the number of answers, and whether a fault held.
+        seconds: The number of answers in each of the latest seconds, and whether a fault held.
         events: The latest faults and notes in words, the newest last.
-        judged: Whether the verdict is stored, so that nothing more will come.
+        judged: True if the verdict is stored, so that nothing more will come.
     """
 
     time: int

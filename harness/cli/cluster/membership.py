@@ -48,7 +48,7 @@ def add(name: str, configuration: Path | None, data: Path) -> ExitCode:
             nothing was changed.
         EnvironmentFailure: The node does not start, or the cluster has no leader.
     """
-    # Reserved until this command ends; not needed if the node has addresses already.
+    # Reserved until this command ends; not needed if the node already has addresses.
     port, observed = ReservedPort(), ReservedPort()
     try:
         known = known_cluster(configuration, data)

@@ -101,7 +101,7 @@ async def _looks(
 ) -> AsyncIterator[Statuses]:
     """Yield the status of every node, including nodes that are known only to their peers.
 
-    With ``watch``, repeat until ``stop`` is set.
+    If ``watch`` is true, repeat until ``stop`` is set.
     """
     requests = itertools.count(1)
     while True:

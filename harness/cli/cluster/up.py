@@ -47,7 +47,7 @@ def up(
 ) -> ExitCode:
     """Run a cluster until Ctrl-C; its configuration file in ``data`` has all addresses.
 
-    With ``rebuild``, nodes whose data are lost or damaged are rebuilt from the others.
+    If ``rebuild`` is set, nodes whose data are lost or damaged are rebuilt from the others.
 
     Raises:
         BadInput: An option or the configuration file is wrong.

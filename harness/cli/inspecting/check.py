@@ -59,7 +59,7 @@ class _Renamed(dict[str, str]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FileOptions:
-    """How to read and judge a history file, as the user typed it.
+    """The options for reading and judging a history file, as the user typed them.
 
     Attributes:
         asked: The model or workload to judge it by, with its options.

@@ -116,4 +116,4 @@ FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
     "parquet": ("parquet", _parquet),
     "dot": ("dot", _text(_dot)),
 }
-"""For each format: the suffix of its files, and the function that prepares them."""
+"""The suffix of each format's files, and the function that prepares them."""

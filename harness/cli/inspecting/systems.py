@@ -19,7 +19,7 @@ from hearsay.harness.systems.own.user_code import BUNDLED
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """What the file of a system says about it.
+    """The description of a system that its file gives.
 
     Attributes:
         name: The name for ``--system``.

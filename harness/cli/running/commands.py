@@ -287,7 +287,7 @@ def replay(
     A simulated run is repeated exactly. For a live run, only the plan is repeated: the same calls
     and faults, but with new timing.
 
-    With --until a simulated run goes on differently from that moment, once for each seed: with the
+    --until lets a simulated run go on differently from that moment, once for each seed: with the
     same planned faults, but other calls, delays, losses, elections and victims. That shows how
     close a good run was to a bad one. Each future takes as long to compute as the whole run.
     """

@@ -53,9 +53,9 @@ def make_runs(
 
     Args:
         explore: The name of the explorer that chooses their seeds.
-        quiet: Whether to print only results.
-        as_json: Whether to print the results as JSON, and everything else to standard error.
-        open_report: Whether to open the last report in a browser.
+        quiet: If true, print only results.
+        as_json: If true, print the results as JSON, and everything else to standard error.
+        open_report: If true, open the last report in a browser.
 
     Raises:
         BadInput: One of the ``typed`` options is wrong; the message names the option.

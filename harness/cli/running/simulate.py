@@ -70,7 +70,7 @@ class SimulateOptions:
     def command(self, seed: int) -> str:
         """Return the command that repeats exactly the run of ``seed``.
 
-        With ``--explore coverage`` the plan of a seed depends on all runs before it, so the whole
+        ``--explore coverage`` makes the plan of a seed depend on all runs before it, so the whole
         search has to be repeated up to there.
         """
         learns = explorer_of(self.explore).generation is not None
