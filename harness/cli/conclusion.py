@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Sequence
 
 from rich.console import Console
 
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Invalid
 from hearsay.harness.cli.planted_bug import styled
-from hearsay.harness.cli.terminal import WIDTH_OF_FILES
+from hearsay.harness.cli.terminal import screen_width
 from hearsay.harness.cli.words import (
     FAULTS_MAX,
     SCREEN_ROWS,
@@ -26,15 +26,18 @@ from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.run.verdict_file import sentence
 from hearsay.histories.quantities import counted
 
-_WIDTH_OF_SCREENS: Final = 120
-_WIDTH_MIN: Final = 60
-"""In a narrower terminal, the summary takes more rows rather than lose its meaning."""
 
-
-def conclude(store: RunStore, run: RunDirectory, analysis: Analysis, console: Console) -> ExitCode:
+def conclude(
+    store: RunStore,
+    run: RunDirectory,
+    analysis: Analysis,
+    console: Console,
+    more: Sequence[str] = (),
+) -> ExitCode:
     """Store the verdict, write the report, print a summary, and return the exit code.
 
-    The summary of an invalid run fits on one screen; ``hearsay show`` and ``explain`` say more.
+    The summary of an invalid run fits on one screen, together with the lines ``more`` that follow
+    it; ``hearsay show`` and ``explain`` say everything.
     """
     stored = store_verdict(store, run, analysis)
     analysis = stored.analysis
@@ -43,8 +46,7 @@ def conclude(store: RunStore, run: RunDirectory, analysis: Analysis, console: Co
         console.print(f"warning: {warning}", style="yellow", markup=False)
     code = of_verdict(verdict)
     is_invalid = isinstance(verdict, Invalid)
-    # Output that goes to a file or a pipe is most often read on a screen, too.
-    width = max(console.width if console.width < WIDTH_OF_FILES else _WIDTH_OF_SCREENS, _WIDTH_MIN)
+    width = screen_width(console)
     counts = [_statistics_line(analysis)]
     counts += [] if is_invalid else reason_lines(reasons_of(analysis.history))
     vain = list(fault_lines(analysis.events, 1 if is_invalid else FAULTS_MAX))
@@ -55,13 +57,13 @@ def conclude(store: RunStore, run: RunDirectory, analysis: Analysis, console: Co
     proof, last = [], [f"report  {stored.report}"]
     if code is not ExitCode.VALID:
         last.append(f"repeat  {analysis.record.command}")
-        left = SCREEN_ROWS - rows_of([*counts, *vain, said, *unsaved, *last], width)
+        left = SCREEN_ROWS - rows_of([*counts, *vain, said, *unsaved, *last, *more], width)
         others = f"hearsay explain {run.path}"
         proof = failure_lines(
             analysis.verdicts, analysis.history, others, width=width, rows_max=left
         )
     parts = (counts, ""), (vain, "yellow"), ([said], style), (proof, ""), (unsaved, "yellow")
-    for lines, colour in (*parts, (last, "")):
+    for lines, colour in (*parts, (last, ""), (more, "")):
         for line in lines:
             console.print(line, style=colour, markup=False)
     return code

@@ -19,6 +19,10 @@ from hearsay.harness.report.wording import visible
 WIDTH_OF_FILES: Final = 1_000
 """The line width for output to a file or pipe: wide enough that no table is wrapped."""
 
+_WIDTH_OF_SCREENS: Final = 120
+_WIDTH_MIN: Final = 60
+"""In a narrower terminal, a summary takes more rows rather than lose its meaning."""
+
 
 class Terminal(Console):
     """A console that escapes control characters and shows markup as it is."""
@@ -53,6 +57,12 @@ class Terminal(Console):
                 yield segment
             else:
                 yield segment._replace(text="\n".join(map(visible, segment.text.split("\n"))))
+
+
+def screen_width(console: Console) -> int:
+    """Return the number of columns for which a summary is laid out."""
+    # Output that goes to a file or a pipe is most often read on a screen, too.
+    return max(console.width if console.width < WIDTH_OF_FILES else _WIDTH_OF_SCREENS, _WIDTH_MIN)
 
 
 def print_json(text: str) -> None:

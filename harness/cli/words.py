@@ -23,8 +23,8 @@ from hearsay.checker.verdict import (
 from hearsay.harness.report.wording import shortened, visible
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.history import History
-from hearsay.histories.notation import clock_for, describe_op
-from hearsay.histories.op import SECOND
+from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
+from hearsay.histories.op import SECOND, Nanos
 from hearsay.histories.quantities import counted
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
@@ -111,7 +111,7 @@ def failure_lines(
 def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list[str]:
     lines = [in_rows(f"  {anomaly.explanation}", room.sentence, width)] if anomaly.headline else []
     if rule := rule_broken_by(anomaly.kind):
-        when = "" if anomaly.at is None else f" at {anomaly.at / SECOND:.3f} s"
+        when = "" if anomaly.at is None else f" at {_moment(Nanos(anomaly.at), history)}"
         where = f" on {', '.join(anomaly.nodes)}" if anomaly.nodes else ""
         lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
     if anomaly.evidence and not _names_operations(anomaly.details):
@@ -124,6 +124,12 @@ def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list
     if anomaly.diagnosis:
         lines.append(in_rows(f"  Diagnosis: {anomaly.diagnosis}.", room.sentence + 1, width))
     return lines
+
+
+def _moment(at: Nanos, history: History) -> str:
+    """Return a time in seconds, or the number of the event if the history has no times."""
+    is_numbered = at and clock_for_times((at,), len(history.ops)) is event_number
+    return event_number(at) if is_numbered else f"{at / SECOND:.3f} s"
 
 
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:

@@ -23,9 +23,16 @@ from hearsay.checker.verdict import (
     leaving_out,
 )
 from hearsay.harness.cli.inspecting.target import history_file
-from hearsay.harness.cli.terminal import Terminal, print_error, print_json
+from hearsay.harness.cli.terminal import Terminal, print_error, print_json, screen_width
 from hearsay.harness.cli.waiting import waiting
-from hearsay.harness.cli.words import COLOURS, explanation_lines
+from hearsay.harness.cli.words import (
+    COLOURS,
+    SCREEN_ROWS,
+    explanation_lines,
+    failure_lines,
+    in_rows,
+    rows_of,
+)
 from hearsay.harness.errors import BadInput, ReportError
 from hearsay.harness.exit_codes import ExitCode, of_verdict
 from hearsay.harness.garbage_collection import uncollected
@@ -67,6 +74,7 @@ class FileOptions:
         renamed: Names of functions in the file, each with the name that it stands for.
         draw: The directory for pictures of dependency cycles.
         report: The command line to show in the report; empty if no report was requested.
+        explain: The command that prints the whole explanation; if empty, this command does.
         typed: The names of all options that were typed.
     """
 
@@ -75,6 +83,7 @@ class FileOptions:
     renamed: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
     draw: Path | None = None
     report: str = ""
+    explain: str = ""
     typed: tuple[str, ...] = ()
 
     def require_none(self, target: str) -> None:
@@ -136,19 +145,21 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
         verdicts = _verdicts(path, reading, history, question, budget)
         if options.draw is not None:
             draw_cycles(question, history, budget, options.draw)
+    last = []
+    if options.report:
+        last.append(
+            _write_report(
+                path, reading, history, verdicts, judged_by=question.name, command=options.report
+            )
+        )
     if as_json:
         print_json(encode_verdicts(verdicts).decode())
+        for line in last:
+            print_error(line)
     else:
         is_beginning_told = options.asked.initial is not None or _is_written(question, verdicts)
-        _say(verdicts, reading, history, is_beginning_told=is_beginning_told)
-    if options.report:
-        said = _write_report(
-            path, reading, history, verdicts, judged_by=question.name, command=options.report
-        )
-        if as_json:
-            print_error(said)
-        else:
-            Terminal().print(said, markup=False)
+        remarks = _remarks(verdicts, reading, is_beginning_told=is_beginning_told)
+        _say(verdicts, history, [*remarks, *last], options.explain)
     return of_verdict(combine(verdicts.values()))
 
 
@@ -229,19 +240,29 @@ def _only_initial(history: History, question: Question) -> str:
     return ""
 
 
-def _say(
-    verdicts: Mapping[str, Verdict], reading: Reading, history: History, *, is_beginning_told: bool
-) -> None:
+def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], explain: str) -> None:
+    """Print the verdict and ``last``; cut a long explanation to one screen of a terminal."""
     verdict = combine(verdicts.values())
     console = Terminal()
-    console.print(sentence(verdict), style=f"bold {COLOURS[word(verdict)]}", markup=False)
-    for line in explanation_lines(verdicts, history):
+    width = screen_width(console)
+    said, lines = sentence(verdict), list(explanation_lines(verdicts, history))
+    if explain and console.is_terminal and rows_of([said, *lines, *last], width) > SCREEN_ROWS:
+        said = in_rows(said, 4, width) if isinstance(verdict, Invalid) else said
+        left = SCREEN_ROWS - rows_of([said, *last], width)
+        lines = failure_lines(verdicts, history, explain, width=width, rows_max=left)
+    console.print(said, style=f"bold {COLOURS[word(verdict)]}", markup=False)
+    for line in (*lines, *last):
         console.print(line, markup=False)
-    if not isinstance(verdict, Valid):
-        if not is_beginning_told and (hint := _beginning_hint(reading.history)):
-            console.print(hint, markup=False)
-        if reading.times:
-            console.print(reading.times, markup=False)
+
+
+def _remarks(
+    verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_told: bool
+) -> list[str]:
+    """Return what may have misled the checkers, unless the verdict is valid."""
+    if isinstance(combine(verdicts.values()), Valid):
+        return []
+    hint = "" if is_beginning_told else _beginning_hint(reading.history)
+    return [remark for remark in (hint, reading.times) if remark]
 
 
 def _beginning_hint(history: History) -> str:

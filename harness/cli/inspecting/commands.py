@@ -74,6 +74,7 @@ def check(
     from hearsay.harness.cli.inspecting.check import FileOptions, check_target
     from hearsay.harness.judging.question import CheckOptions, renamed_by
 
+    explains = context.info_name == "explain"
     options = FileOptions(
         asked=CheckOptions(
             model=model,
@@ -91,10 +92,11 @@ def check(
         renamed=renamed_by(rename or ()),
         draw=draw,
         report=shlex.join(("hearsay", *sys.argv[1:])) if report else "",
+        explain="" if explains else shlex.join(("hearsay", "explain", *sys.argv[2:])),
         typed=_typed(context),
     )
     judge = check_target
-    if context.info_name == "explain":
+    if explains:
         from hearsay.harness.cli.inspecting.show import explain_target
 
         judge = explain_target

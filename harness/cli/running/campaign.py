@@ -6,6 +6,7 @@ import os
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, Self, assert_never
 
@@ -34,12 +35,12 @@ from hearsay.harness.campaign.records import (
     Shrunk,
 )
 from hearsay.harness.campaign.spec import read_spec
-from hearsay.harness.campaign.summary import Ending, Summary, summarize
+from hearsay.harness.campaign.summary import Ending, FailureGroup, Summary, summarize
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.campaign.work import WorkerSettings
 from hearsay.harness.cli.interrupts import interrupted_once
-from hearsay.harness.cli.terminal import Terminal
-from hearsay.harness.cli.words import COLOURS
+from hearsay.harness.cli.terminal import Terminal, screen_width
+from hearsay.harness.cli.words import COLOURS, SCREEN_ROWS, in_rows, rows_of
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.wall_clock import utc_now
@@ -225,23 +226,42 @@ class _Screen:
 
 
 def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> None:
-    for group in summary.groups:
-        again = ""
-        if group.run_again:
-            again = (
-                f"; {group.failed_again} of {group.run_again} repeated runs failed in the same way"
-            )
-        console.print(f"{group.size:,} x {group.signature}{again}", style="bold", markup=False)
-        console.print(f"    {group.members[0].sentence}", markup=False)
-        for line in group.story:
-            console.print(f"    {line}", markup=False)
-        console.print(f"    repeat  {group.members[0].command}", markup=False)
     counts = ", ".join(f"{count:,} {name}" for name, count in summary.counts.items() if count)
-    console.print(
-        f"{summary.done:,} of {counted(summary.tasks, 'run')}: {counts or 'none'}", markup=False
-    )
     style = f"bold {COLOURS.get(summary.verdict, 'magenta')}"
-    console.print(f"{summary.verdict.capitalize()}: {sentence(summary)}", style=style, markup=False)
-    if summary.ending is not Ending.COMPLETE:
-        console.print(f"{summary.ending.value}", style="yellow")
-    console.print(f"page    {directory.page}", markup=False)
+    last = [
+        (f"{summary.done:,} of {counted(summary.tasks, 'run')}: {counts or 'none'}", ""),
+        (f"{summary.verdict.capitalize()}: {sentence(summary)}", style),
+        *([] if summary.ending is Ending.COMPLETE else [(summary.ending.value, "yellow")]),
+        (f"page    {directory.page}", ""),
+    ]
+    groups = [_group_lines(group) for group in summary.groups]
+    if console.is_terminal:
+        width = screen_width(console)
+        groups = fitted(groups, width, SCREEN_ROWS - rows_of((line for line, _ in last), width))
+    for title, *lines in groups:
+        console.print(title, style="bold", markup=False)
+        for line in lines:
+            console.print(line, markup=False)
+    for line, colour in last:
+        console.print(line, style=colour, markup=False)
+
+
+def _group_lines(group: FailureGroup) -> list[str]:
+    """Return the title of a group, what happened, the steps that lead to it, and its command."""
+    again = ""
+    if group.run_again:
+        again = f"; {group.failed_again} of {group.run_again} repeated runs failed in the same way"
+    first = group.members[0]
+    told = (first.sentence, *group.story, f"repeat  {first.command}")
+    return [f"{group.size:,} x {group.signature}{again}", *(f"    {line}" for line in told)]
+
+
+def fitted(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
+    """Return the groups in ``rows_max`` rows: drop their steps first, then the last groups."""
+    short = [[title, in_rows(said, 2, width), command] for title, said, *_, command in groups]
+    shown, count = groups, len(groups)
+    while count >= 0 and rows_of(chain(*shown), width) > rows_max:
+        left_out = len(groups) - count
+        rest = [[f"... and {left_out:,} more; the page lists all"]] if left_out else []
+        shown, count = [*short[:count], *rest], count - 1
+    return shown

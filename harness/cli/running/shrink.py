@@ -171,11 +171,9 @@ def _store(
     except OSError as error:
         raise EnvironmentFailure(f"{run.path}: {error.strerror}") from error
     analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
-    code = conclude(runs, run, analysis, console)
-    console.print(f"test    {run.regression_test}", markup=False)
-    console.print(
+    test = (
+        f"test    {run.regression_test}",
         f"        (or copy {run.shrunk.name} to system_under_test/gossip_raft/mutants/shrunk: the"
         " tests run every file there)",
-        markup=False,
     )
-    return code
+    return conclude(runs, run, analysis, console, test)

@@ -27,8 +27,15 @@ from hearsay.checker.reasons import Reason, grouped, reasons_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.harness.cli.interrupts import interrupted_once
 from hearsay.harness.cli.planted_bug import unseen
-from hearsay.harness.cli.terminal import Terminal
-from hearsay.harness.cli.words import COLOURS, reason_lines
+from hearsay.harness.cli.terminal import Terminal, screen_width
+from hearsay.harness.cli.words import (
+    COLOURS,
+    SCREEN_ROWS,
+    failure_lines,
+    in_rows,
+    reason_lines,
+    rows_of,
+)
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode, of_verdict, worst
 from hearsay.harness.exploration.explorers import Trial, explore, explorer_of
@@ -36,12 +43,14 @@ from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.judged_run import judged_simulated
 from hearsay.harness.limits import seeds_of
 from hearsay.harness.run.options import GivenOptions, as_arguments
-from hearsay.harness.run.store import RunStore
-from hearsay.harness.run.verdict_file import sentence, word
+from hearsay.harness.run.store import RunDirectory, RunStore
+from hearsay.harness.run.verdict_file import read_verdicts, sentence, word
 from hearsay.harness.simulated.run import simulate
 from hearsay.harness.wall_clock import RunClock
 from hearsay.harness.workers import Crew
 from hearsay.histories.cluster.event import Completed, FaultBegan
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
 from hearsay.histories.quantities import counted
 
 CHECK_SECONDS: Final = 60.0
@@ -109,7 +118,8 @@ class JudgedSeed:
 class SeedTotals:
     """Totals over all seeds so far.
 
-    ``first`` maps each abstract state to the lowest of the seeds that visited it.
+    ``first`` maps each abstract state to the lowest of the seeds that visited it.  ``invalid`` is
+    the result of the lowest invalid seed.
     """
 
     seeds: list[int] = field(default_factory=list)
@@ -123,8 +133,11 @@ class SeedTotals:
     reasons: tuple[Reason, ...] = ()
     first: dict[int, int] = field(default_factory=dict)
     codes: list[ExitCode] = field(default_factory=list)
+    invalid: JudgedSeed | None = None
 
     def add(self, judged: JudgedSeed) -> None:
+        if judged.code is ExitCode.INVALID:
+            self.invalid = min(judged, self.invalid or judged, key=lambda each: each.seed)
         self.seeds.append(judged.seed)
         self.codes.append(judged.code)
         self.steps += judged.steps
@@ -171,6 +184,8 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
             results = explore(explorer, seeds, run, lambda judged: judged.states)
             interrupted = show(console, results, len(seeds), tally)
         _say_tally(console, tally, clock)
+        if tally.invalid is not None:
+            _say_proof(console, tally.invalid, tally)
         bug = chosen.given.get("bug")
         if bug is not None and not tally.verdicts["invalid"]:
             console.print(
@@ -278,6 +293,20 @@ def _say_failure(console: Console, judged: JudgedSeed) -> None:
     )
     console.print(f"  run     {judged.run}", markup=False)
     console.print(f"  repeat  {judged.command}", markup=False)
+
+
+def _say_proof(console: Console, judged: JudgedSeed, tally: SeedTotals) -> None:
+    """Print the first violation of an invalid seed on one screen, as ``hearsay run`` does."""
+    assert judged.run is not None, "invalid runs are always stored"
+    run, width = RunDirectory(Path(judged.run)), screen_width(console)
+    verdicts, history = read_verdicts(run.verdict), history_of(read_journal(run.journal))
+    which = f"{tally.verdicts['invalid']:,} of {counted(len(tally.seeds), 'seed')} invalid"
+    said = in_rows(f"{which}, first seed {judged.seed}: {judged.sentence}", 4, width)
+    last = [f"report  {run.report}", f"repeat  {judged.command}"]
+    left, others = SCREEN_ROWS - rows_of([said, *last], width), f"hearsay explain {run.path}"
+    console.print(said, style=f"bold {COLOURS[judged.verdict]}", markup=False)
+    for line in (*failure_lines(verdicts, history, others, width=width, rows_max=left), *last):
+        console.print(line, markup=False)
 
 
 def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:

@@ -13,6 +13,7 @@ from typing import Final
 from rich.console import Console
 
 from hearsay.harness.cli.running.simulate import JudgedSeed, SeedTotals, remark_on_one_seed, show
+from hearsay.harness.cli.words import SCREEN_ROWS
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.exploration.explorers import Trial
 from hearsay.harness.exploration.swarm import draw_plan
@@ -84,6 +85,10 @@ def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> N
     assert 1 <= len(runs) < 99999
     assert f"{counted(len(runs), 'seed')}: " in done.stdout
     assert all(run.verdict.exists() for run in runs)
+    screen = done.stdout.splitlines()[-SCREEN_ROWS:]
+    assert any(" invalid, first seed " in line for line in screen)
+    assert any("Rule broken at" in line for line in screen)
+    assert [line.split()[0] for line in screen[-2:]] == ["report", "repeat"]
 
 
 def test_who_types_a_number_is_told_that_it_is_one_seed() -> None:
