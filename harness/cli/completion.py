@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Final
 
 import typer
@@ -30,10 +31,16 @@ def complete_workload(incomplete: str) -> Completions:
     return _beginning_with(incomplete, {name: about(name) for name in WORKLOADS}.items())
 
 
-def complete_model(incomplete: str) -> Completions:
-    from hearsay.checker.models.catalogue import MODELS
+def one_of(table: str) -> Callable[[str], Completions]:
+    """Return a function that completes the names in ``table``, "MODULE:NAME" below ``hearsay``.
 
-    return [name for name in MODELS if name.startswith(incomplete)]
+    That is the table against which the option is checked, so the two cannot disagree.
+    """
+
+    def complete(incomplete: str) -> Completions:
+        return [name for name in resolve_name(f"hearsay.{table}") if name.startswith(incomplete)]
+
+    return complete
 
 
 def complete_faults(incomplete: str) -> Completions:
@@ -70,5 +77,8 @@ OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
     "faults": complete_faults,
     "bug": complete_bug,
     "system": complete_system,
+    "reads": one_of("harness.run.resolve:READS"),
+    "condition": one_of("harness.judging.question:CONDITIONS"),
+    "consistency-model": one_of("checker.consistency_models:IMPLIES"),
 }
 """The functions that complete the values of a run's options, by the name of the option."""

@@ -11,9 +11,9 @@ import typer
 
 from hearsay.harness.cli.completion import (
     OF_OPTIONS,
-    complete_model,
     complete_run,
     complete_workload,
+    one_of,
 )
 from hearsay.harness.run.options import OPTIONS, RunOption
 
@@ -39,7 +39,8 @@ ConditionOption = Annotated[
     str | None,
     typer.Option(
         help="Consistency condition to check: linearizable, sequential, regular, safe, "
-        "monotonic-reads or bounded-staleness.  [linearizable]"
+        "monotonic-reads or bounded-staleness.  [linearizable]",
+        autocompletion=OF_OPTIONS["condition"],
     ),
 ]
 JobsOption = Annotated[int, typer.Option(help="Number of processes; 0: one for each core.")]
@@ -54,7 +55,7 @@ ModelOption = Annotated[
     str | None,
     typer.Option(
         help="Kind of object that the file is about: cas-register, queue, set, mutex ...",
-        autocompletion=complete_model,
+        autocompletion=one_of("checker.models.catalogue:MODELS"),
     ),
 ]
 InitialOption = Annotated[
@@ -79,6 +80,7 @@ FormatOption = Annotated[
         "--format",
         help="Format of the file, such as journal, jepsen-edn or porcupine-log (docs/histories.md "
         "lists all); detected by default.",
+        autocompletion=one_of("histories.formats.read:FORMATS"),
     ),
 ]
 WorkloadOption = Annotated[
@@ -93,7 +95,8 @@ ConsistencyOption = Annotated[
     list[str] | None,
     typer.Option(
         help="Consistency model that transactions must satisfy; may be given again. "
-        "[strict-serializable]"
+        "[strict-serializable]",
+        autocompletion=OF_OPTIONS["consistency-model"],
     ),
 ]
 SequentialKeysOption = Annotated[
@@ -157,7 +160,8 @@ ExploreOption = Annotated[
     str,
     typer.Option(
         help="Strategy that chooses the runs: random; coverage (similar to runs that reached new "
-        "states); pct (random priorities of messages)."
+        "states); pct (random priorities of messages).",
+        autocompletion=one_of("harness.exploration.explorers:EXPLORERS"),
     ),
 ]
 OptionsOption = Annotated[

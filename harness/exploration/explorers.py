@@ -197,12 +197,12 @@ def explorer_of(name: str) -> type[Explorer]:
         BadInput: There is none.
     """
     try:
-        return _EXPLORERS[name]
+        return EXPLORERS[name]
     except KeyError:
-        raise BadInput(f"--explore: {not_one_of(name, _EXPLORERS)}") from None
+        raise BadInput(f"--explore: {not_one_of(name, EXPLORERS)}") from None
 
 
-_EXPLORERS: Final[dict[str, type[Explorer]]] = {
+EXPLORERS: Final[dict[str, type[Explorer]]] = {
     "random": RandomSearch,
     "coverage": CoverageSearch,
     "pct": PrioritySearch,

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from hearsay.harness.cli.completion import complete_bug
 from hearsay.harness.cli.options import JsonOption
 
 app = typer.Typer(
@@ -40,7 +41,10 @@ def cluster_up(
     data: ClusterData = CLUSTER_DATA,
     bug: Annotated[
         str | None,
-        typer.Option(help="Run nodes with this deliberate bug ('hearsay run --bug list')."),
+        typer.Option(
+            help="Run nodes with this deliberate bug ('hearsay run --bug list').",
+            autocompletion=complete_bug,
+        ),
     ] = None,
     tls: Annotated[bool, typer.Option("--tls", help="Use mutual TLS on every link.")] = False,
     rebuild: Rebuild = False,

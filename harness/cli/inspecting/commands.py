@@ -9,7 +9,13 @@ from typing import Annotated
 
 import typer
 
-from hearsay.harness.cli.completion import complete_faults, complete_system, complete_workload
+from hearsay.harness.cli.completion import (
+    complete_bug,
+    complete_faults,
+    complete_system,
+    complete_workload,
+    one_of,
+)
 from hearsay.harness.cli.options import (
     EPILOG,
     STORE,
@@ -135,7 +141,10 @@ def history(
     ] = None,
     outcome: Annotated[
         list[str] | None,
-        typer.Option(help="Show only operations with this outcome: ok, failed or unknown."),
+        typer.Option(
+            help="Show only operations with this outcome: ok, failed or unknown.",
+            autocompletion=one_of("harness.cli.inspecting.history:OUTCOMES"),
+        ),
     ] = None,
     around: AroundOption = None,
     within: WithinOption = 100.0,
@@ -177,7 +186,10 @@ def log(
     ] = None,
     only: Annotated[
         list[str] | None,
-        typer.Option(help="Show only this source: operations, faults, run, trace or log."),
+        typer.Option(
+            help="Show only this source: operations, faults, run, trace or log.",
+            autocompletion=one_of("harness.run.log:SOURCES"),
+        ),
     ] = None,
     json: JsonOption = False,
     store: StoreOption = STORE,
@@ -205,7 +217,8 @@ def export(
     to: Annotated[
         str,
         typer.Option(
-            help="Format to write: perfetto, edn (Jepsen's), shiviz, csv, parquet or dot."
+            help="Format to write: perfetto, edn (Jepsen's), shiviz, csv, parquet or dot.",
+            autocompletion=one_of("harness.cli.inspecting.export:FORMATS"),
         ),
     ] = "perfetto",
     out: Annotated[
@@ -288,23 +301,40 @@ def init(
     raise typer.Exit(write_start(file))
 
 
+VerdictFilter = Annotated[
+    str | None,
+    typer.Option(
+        help="List only runs with this verdict: valid, invalid, inconclusive, 'not judged' or "
+        "unreadable.",
+        autocompletion=one_of("harness.run.index:WORDS"),
+    ),
+]
+WorkloadFilter = Annotated[
+    str | None,
+    typer.Option(help="List only runs of this workload.", autocompletion=complete_workload),
+]
+FaultFilter = Annotated[
+    str | None,
+    typer.Option(
+        help="List only runs with this kind of fault, or 'none'.",
+        autocompletion=complete_faults,
+    ),
+]
+BugFilter = Annotated[
+    str | None,
+    typer.Option(
+        help="List only runs with this deliberate bug, or 'none', or 'any'.",
+        autocompletion=complete_bug,
+    ),
+]
+
+
 @app.command()
 def runs(
-    verdict: Annotated[
-        str | None,
-        typer.Option(
-            help="List only runs with this verdict: valid, invalid, inconclusive, 'not judged' or "
-            "unreadable."
-        ),
-    ] = None,
-    workload: Annotated[str | None, typer.Option(help="List only runs of this workload.")] = None,
-    fault: Annotated[
-        str | None, typer.Option(help="List only runs with this kind of fault, or 'none'.")
-    ] = None,
-    bug: Annotated[
-        str | None,
-        typer.Option(help="List only runs with this deliberate bug, or 'none', or 'any'."),
-    ] = None,
+    verdict: VerdictFilter = None,
+    workload: WorkloadFilter = None,
+    fault: FaultFilter = None,
+    bug: BugFilter = None,
     since: Annotated[
         str | None,
         typer.Option(

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from hearsay.harness.cli.completion import complete_bug
+from hearsay.harness.cli.completion import complete_bug, one_of
 from hearsay.harness.cli.options import (
     EPILOG,
     STORE,
@@ -34,7 +34,8 @@ def run(
         str,
         typer.Option(
             help="Strategy that chooses the seeds of repeated runs: random (consecutive seeds);"
-            " coverage (prefers faults that are untried, or led to rare states)."
+            " coverage (prefers faults that are untried, or led to rare states).",
+            autocompletion=one_of("harness.exploration.live_explorers:LIVE_EXPLORERS"),
         ),
     ] = "random",
     stop_on_violation: Annotated[
@@ -192,7 +193,10 @@ def explore(
     ] = 1,
     bug: Annotated[
         str | None,
-        typer.Option(help="Give all nodes this bug ('hearsay run --bug list' names them)."),
+        typer.Option(
+            help="Give all nodes this bug ('hearsay run --bug list' names them).",
+            autocompletion=complete_bug,
+        ),
     ] = None,
     time: Annotated[float, typer.Option(help="Stop after this many seconds.")] = 600.0,
     states: Annotated[int, typer.Option(help="Stop after this many states.")] = 5_000_000,

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import subprocess
 from pathlib import Path
+from typing import Any, get_args
 
 import pytest
+from typer.main import get_command
 
+from hearsay.harness.cli.main import app
 from hearsay.harness.run.options import RunOptions
 from tests.checker.verdicts import valid
 from tests.harness.cli.hearsay import TIMEOUT_S, command
@@ -45,3 +49,28 @@ def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -
         check=True,
     )
     assert done.stdout.split() == completed
+
+
+TEXTS = (str, str | None, list[str] | None)
+OPEN_ENDED = {
+    *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--option", "--out"),
+    *("--rename", "--replay", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
+    *("--text", "--then", "--until", "--who"),
+}
+"""The options whose text is not one of a fixed set of names."""
+
+
+def test_every_option_with_a_fixed_set_of_values_is_completed() -> None:
+    commands: list[Any] = [get_command(app)]
+    without = set()
+    for each in commands:
+        if hasattr(each, "commands"):
+            commands += each.commands.values()
+            continue
+        declared = inspect.signature(each.callback, eval_str=True).parameters
+        for option in each.params:
+            kind = get_args(declared[option.name].annotation)[0]
+            is_text = option.param_type_name == "option" and kind in TEXTS
+            if is_text and not option.shell_complete(each.context_class(each), ""):
+                without.add(option.opts[0])
+    assert without == OPEN_ENDED
