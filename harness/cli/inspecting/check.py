@@ -87,13 +87,11 @@ class FileOptions:
     typed: tuple[str, ...] = ()
 
     def require_none(self, target: str) -> None:
-        """Raise ``BadInput`` if ``target`` is a missing file, or a run with a file-only option."""
-        if Path(target).suffix and not Path(target).exists():
-            raise BadInput(f"{target}: no such file")
+        """Raise ``BadInput`` if ``target`` is no file, but an option for files was typed."""
         if foreign := [option for option in self.typed if option not in OPTIONS_FOR_RUNS]:
             raise BadInput(
-                f"{foreign[0]}: {target} is a run, and its own options say how to judge it; to"
-                " judge it in another way, check its file journal.jsonl"
+                f"{foreign[0]}: needs a file, and there is no file {target}; a run is judged by its"
+                " own options, so check its file journal.jsonl to judge it in another way"
             )
 
 

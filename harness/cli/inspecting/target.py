@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from hearsay.harness.errors import BadInput
 from hearsay.histories.formats.source import file_of
 
 
@@ -13,10 +14,13 @@ def history_file(target: str, store: Path) -> Path | None:
     A directory means the history in it, unless it is a run, or the store has a run of that name.
 
     Raises:
+        BadInput: ``target`` has the suffix of a file, and does not exist.
         UnreadableHistory: The directory holds no history.
     """
     path = Path(target)
     if path.is_file():
         return path
     is_run = any((place / "run.json").is_file() for place in (path, store / target))
+    if path.suffix and not path.exists() and not is_run:
+        raise BadInput(f"{target}: no such file")
     return file_of(path) if path.is_dir() and not is_run else None

@@ -7,8 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.cli.inspecting.check import FileOptions
-from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.run.log import SOURCES, read_run_log
 from hearsay.harness.run.store import RunDirectory, RunStore
@@ -100,9 +98,10 @@ def test_a_mistyped_filter_is_refused(store: Path, typed: str, said: str) -> Non
     assert said in done.stderr
 
 
-def test_a_missing_file_is_not_taken_for_a_run() -> None:
-    with pytest.raises(BadInput, match=r"^nope\.edn: no such file$"):
-        FileOptions(format="jepsen-edn").require_none("nope.edn")
+@pytest.mark.parametrize("typed", ["check --model queue", "explain", "history", "export"])
+def test_a_missing_file_is_not_taken_for_a_run(typed: str, tmp_path: Path) -> None:
+    done = hearsay_here(*typed.split(), "nope.edn", cwd=tmp_path)
+    assert (done.returncode, done.stderr) == (2, "hearsay: nope.edn: no such file\n")
 
 
 def test_all_sources_are_merged_by_time(run: RunDirectory, history: History) -> None:

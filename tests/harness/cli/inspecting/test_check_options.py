@@ -47,7 +47,7 @@ def test_every_option_is_for_runs_or_for_files() -> None:
 def test_a_run_refuses_the_options_of_files(option: str, tmp_path: Path) -> None:
     value = FOR_FILES[option]
     typed = (option,) if value is None else (option, value)
-    with pytest.raises(BadInput, match=f"^{option}: latest is a run"):
+    with pytest.raises(BadInput, match=f"^{option}: needs a file, and there is no file latest;"):
         check("latest", "--store", str(tmp_path), *typed)
 
 
