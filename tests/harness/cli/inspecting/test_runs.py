@@ -10,6 +10,7 @@ import pytest
 
 from hearsay.harness.cli.inspecting.runs import moment
 from hearsay.harness.errors import BadInput
+from hearsay.harness.run.index import FILE_NAME
 from hearsay.harness.run.options import RunOptions
 from tests.checker.verdicts import valid
 from tests.harness.cli.hearsay import hearsay_here
@@ -50,6 +51,12 @@ def test_pruning_says_how_to_delete_what_it_spares(store: Path) -> None:
     assert "To delete invalid runs (1), add --keep 0 --verdict invalid." in said
     assert "inconclusive" not in said
     assert "Runs that were not judged (1) may be under way" in said
+
+
+def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: Path) -> None:
+    (store / FILE_NAME).mkdir()
+    said = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    assert "; 2 runs (" in said
 
 
 @pytest.mark.parametrize(
