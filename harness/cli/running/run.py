@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import sys
 import webbrowser
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -87,14 +88,27 @@ def make_runs(
                 show_run(str(made.run.path), store, as_json=True)
             if made.is_cut_short:
                 break
-        if open_report and report is not None and report.is_file():
-            webbrowser.open(report.resolve().as_uri())
+        if open_report and report is not None and report.is_file() and not _opened(report):
+            console.print("--open: no browser was found; set BROWSER to one", style="yellow")
         if not quiet and (hint := hint_to_prune(store)):
             console.print(hint, style="yellow", markup=False)
     finally:
         if first.system is not None:  # The user's clients may have started processes.
             tree.end(tree.living(os.getpid())[1:])
     return worst(codes)
+
+
+def _opened(report: Path) -> bool:
+    """Open ``report`` in a browser, and return whether there is one."""
+    # The browser inherits standard output, where its remarks would spoil the JSON.
+    sys.stdout.flush()
+    output = os.dup(1)
+    os.dup2(2, 1)
+    try:
+        return webbrowser.open(report.resolve().as_uri())
+    finally:
+        os.dup2(output, 1)
+        os.close(output)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import webbrowser
 from contextlib import nullcontext
 from pathlib import Path
@@ -25,7 +26,11 @@ from tests.harness.run.test_index import INVALID, stored
 
 @pytest.mark.parametrize("open_report", [True, False])
 def test_only_the_last_report_is_opened_and_only_if_asked(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, open_report: bool
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capfd: pytest.CaptureFixture[str],
+    *,
+    open_report: bool,
 ) -> None:
     made, opened = list[Path](), list[str]()
 
@@ -35,12 +40,20 @@ def test_only_the_last_report_is_opened_and_only_if_asked(
         made.append(run.report)
         return command.MadeRun(run=run, code=ExitCode.INVALID, is_cut_short=False)
 
+    def browser(address: str) -> bool:
+        opened.append(address)
+        os.write(1, b"a remark of the browser")
+        return False
+
     monkeypatch.setattr(command, "run_one", run_one)
-    monkeypatch.setattr(webbrowser, "open", opened.append)
+    monkeypatch.setattr(webbrowser, "open", browser)
     code = command.make_runs({"seed": 1}, tmp_path, (), repeat=2, open_report=open_report)
     assert code is ExitCode.INVALID
     assert len(made) == 2
     assert opened == ([made[-1].resolve().as_uri()] if open_report else [])
+    said = capfd.readouterr().out
+    assert "a remark" not in said
+    assert ("no browser was found" in said) is open_report
 
 
 @pytest.mark.parametrize(
