@@ -45,10 +45,12 @@ function onPixels(plot, paint) {
 
 /** What the colours mean. @param {string} id @param {[string, string][]} parts Names and colours */
 function key(id, parts) {
-  byId(id).replaceChildren(...parts.flatMap(([name, shade]) => {
-    const mark = document.createElement("i");
+  byId(id).replaceChildren(...parts.map(([name, shade]) => {
+    // One element holds both, so that a line never breaks between a colour and its name.
+    const both = document.createElement("span"), mark = document.createElement("i");
     mark.style.background = `var(--${shade})`;
-    return [mark, name];
+    both.append(mark, name);
+    return both;
   }));
 }
 

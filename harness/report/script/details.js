@@ -6,7 +6,7 @@ import {
 import { onPicked, picked, pickMoment, pickOp } from "./chosen.js";
 import { stateAt } from "./cluster.js";
 import { faultsAround } from "./faults.js";
-import { duration, grouped, instant } from "./format.js";
+import { counted, duration, grouped, instant } from "./format.js";
 
 const panel = /** @type {HTMLElement} */ (document.getElementById("picked"));
 const AROUND = 4;
@@ -85,7 +85,7 @@ function linearization(row) {
   }
   const title = index === culprit ? "The order that explains all answers before it"
     : `Number ${grouped(place + 1)} of ${grouped(order.length)} in the order that explains them`;
-  const lead = from > 0 ? [element("p", `${grouped(from)} earlier operations, then`, "dim")] : [];
+  const lead = from > 0 ? [element("p", `${counted(from, "earlier operation")}, then`, "dim")] : [];
   return part(title, [...lead, list, ...more]);
 }
 

@@ -4,7 +4,7 @@ import { TIMED } from "./data.js";
 
 /** @param {number} nanos */
 export function duration(nanos) {
-  if (!TIMED) return `${grouped(Math.round(nanos))} event${Math.round(nanos) === 1 ? "" : "s"}`;
+  if (!TIMED) return counted(Math.round(nanos), "event");
   const [value, unit] = nanos >= 1e9 ? [nanos / 1e9, "s"] : nanos >= 1e6 ? [nanos / 1e6, "ms"]
     : nanos >= 1e3 ? [nanos / 1e3, "µs"] : [nanos, "ns"];
   if (unit === "ns") return `${Math.round(value)} ns`;
@@ -32,3 +32,6 @@ export const cut = (text, most) => (text.length > most ? `${text.slice(0, most -
 
 /** @param {number} number */
 export const grouped = (number) => number.toLocaleString("en");
+
+/** "1 message", "2,000 messages". @param {number} number @param {string} noun */
+export const counted = (number, noun) => `${grouped(number)} ${noun}${number === 1 ? "" : "s"}`;

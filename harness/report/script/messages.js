@@ -4,7 +4,7 @@ import { SHADES, anomalies, answerOf, callOf, completedAt, lastBefore, messages,
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
 import { BAND, drawLife, rowLabel } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
-import { cut, duration, instant, seconds } from "./format.js";
+import { counted, cut, duration, instant, seconds } from "./format.js";
 import { navigable } from "./navigation.js";
 import { clipped, colour, invalidate, sharpCanvas, tinted, whenSeen } from "./paint.js";
 import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
@@ -354,7 +354,7 @@ export function start() {
     choose: () => visible(closeUp),
     drawn: (count) => {
       const more = count >= ARROWS_MAX ? " (the first ones: zoom in for the others)" : "";
-      range.textContent = `${count} messages${more} between ${instant(closeUp.from)} and ${instant(closeUp.to)}`;
+      range.textContent = `${counted(count, "message")}${more} between ${instant(closeUp.from)} and ${instant(closeUp.to)}`;
     },
   });
 }

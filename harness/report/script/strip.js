@@ -64,8 +64,8 @@ export function start() {
     context.font = `11px ${colour("sans")}`;
     context.textAlign = "right";
     context.textBaseline = "middle";
-    context.fillText("whole run", GUTTER - 8, HEIGHT / 2 - (TIMED ? 7 : 0));
-    if (TIMED) context.fillText(duration(END), GUTTER - 8, HEIGHT / 2 + 7);
+    context.fillText("whole run", GUTTER - 8, HEIGHT / 2 - (TIMED ? 7 : 0), GUTTER - 8);
+    if (TIMED) context.fillText(duration(END - BEGIN), GUTTER - 8, HEIGHT / 2 + 7);
     if (overview.span >= whole.span * 0.999) return;
     // These lines say that the plots below show the window, and not the whole run.
     context.strokeStyle = colour("focus");

@@ -9,7 +9,7 @@ import { markMoment, shadeFaults } from "./faults.js";
 import { cut, duration, instant } from "./format.js";
 import { navigable } from "./navigation.js";
 import { clipped, colour, invalidate, sharpCanvas, tinted, whenSeen } from "./paint.js";
-import { GUTTER, plotWidth } from "./view.js";
+import { GUTTER, RIGHT, plotWidth } from "./view.js";
 
 /** @typedef {import("./tooltip.js").Line} Line */
 
@@ -124,7 +124,7 @@ function drawBars(context, width) {
   const letter = context.measureText("m").width;
   // Where there are that many, texts would hide more than they tell, and take long.
   for (const [i, left, y, right] of wide.length > LABELS_MAX ? [] : wide) {
-    const begin = Math.max(left, GUTTER) + 5, room = Math.min(right, width) - begin - 4;
+    const begin = Math.max(left, GUTTER) + 5, room = Math.min(right, width - RIGHT) - begin - 4;
     const text = [`${callOf(i)} ${answerOf(i)}`, callOf(i)].find((option) => option.length * letter <= room);
     if (!text) continue;
     context.fillStyle = colour("ink");
@@ -155,11 +155,11 @@ function drawMarks(context, marked, width, letter) {
   }
   context.textAlign = "left";
   for (const [row, left, y, right] of rowHeight < 13 ? [] : proofs) {
-    const begin = Math.max(left, GUTTER), room = (Math.min(right, width) - begin - 10) / letter;
+    const begin = Math.max(left, GUTTER), room = (Math.min(right, width - RIGHT) - begin - 10) / letter;
     const texts = [names[ops.index[row]] ?? `${callOf(row)} ${answerOf(row)}`, ...(isCulprit(row) ? [] : [callOf(row)])];
     const inside = texts.find((text) => text.length <= room), isInside = inside !== undefined;
     const name = inside ?? cut(texts[0], NAME_MAX), needed = name.length * letter + 10;
-    const x = isInside ? begin : [right + 3, left - 3 - needed].find((at) => at >= GUTTER && at + needed < width
+    const x = isInside ? begin : [right + 3, left - 3 - needed].find((at) => at >= GUTTER && at + needed < width - RIGHT
       && !taken.some((other) => other.y === y && other.from < at + needed && at < other.to));
     if (x === undefined) continue;
     taken.push({ from: x, to: x + needed, y });

@@ -223,6 +223,11 @@ def test_a_moment_without_faults_names_the_ones_before_and_after_it(show: Show) 
         assert f"fault 1 ({first.kind} n0) held" in tab.text("#picked")
 
 
+def test_a_legend_keeps_each_colour_with_its_name(show: Show) -> None:
+    with show(invalid_report()) as tab:
+        assert "that failed" in tab.page.locator("#latency-key > :has(i)").all_inner_texts()
+
+
 def test_a_phone_shows_the_evidence_as_a_list(show: Show) -> None:
     with show(invalid_report()) as tab:
         tab.page.set_viewport_size({"width": 420, "height": 900})
