@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Final
 
+from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
@@ -159,12 +160,12 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
         require_known("--campaign", [campaign], index.values("campaign"))
 
 
-def hint_to_prune(store: Path) -> str:
-    """Return a hint on how to delete runs, or "" if they do not take much room."""
+def warn_if_large(store: Path, console: Console) -> None:
+    """Print how to delete runs, if they take much room."""
     with suppress(EnvironmentFailure), closing(RunIndex(store)) as index:
         index.refresh()
-        return _hint(store, index.size())
-    return ""
+        if hint := _hint(store, index.size()):
+            console.print(hint, style="yellow")
 
 
 def _hint(store: Path, size: int) -> str:

@@ -38,6 +38,7 @@ from hearsay.harness.campaign.spec import read_spec
 from hearsay.harness.campaign.summary import Ending, FailureGroup, Summary, summarize
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.campaign.work import WorkerSettings
+from hearsay.harness.cli.inspecting.runs import warn_if_large
 from hearsay.harness.cli.interrupts import interrupted_once
 from hearsay.harness.cli.terminal import Terminal, screen_width
 from hearsay.harness.cli.words import COLOURS, SCREEN_ROWS, in_rows, rows_of
@@ -100,6 +101,7 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
         summary = _conclude(directory, record, conductor, ending)
     if swept:
         console.print(f"deleted {counted(swept, 'incomplete run')}", style="dim")
+    warn_if_large(store, console)
     _say(console, summary, directory)
     return ExitCode(summary.exit_code)
 

@@ -16,7 +16,7 @@ from rich.console import Console
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Inconclusive, Invalid
 from hearsay.harness.cli.conclusion import conclude
-from hearsay.harness.cli.inspecting.runs import hint_to_prune
+from hearsay.harness.cli.inspecting.runs import warn_if_large
 from hearsay.harness.cli.inspecting.show import show_run
 from hearsay.harness.cli.planted_bug import list_bugs
 from hearsay.harness.cli.running.progress import StatusLine
@@ -90,8 +90,8 @@ def make_runs(
                 break
         if open_report and report is not None and report.is_file() and not _opened(report):
             console.print("--open: no browser was found; set BROWSER to one", style="yellow")
-        if not quiet and (hint := hint_to_prune(store)):
-            console.print(hint, style="yellow", markup=False)
+        if not quiet:
+            warn_if_large(store, console)
     finally:
         if first.system is not None:  # The user's clients may have started processes.
             tree.end(tree.living(os.getpid())[1:])

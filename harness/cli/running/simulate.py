@@ -25,6 +25,7 @@ from rich.progress import (
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.reasons import Reason, grouped, reasons_of
 from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.harness.cli.inspecting.runs import warn_if_large
 from hearsay.harness.cli.interrupts import interrupted_once
 from hearsay.harness.cli.planted_bug import unseen
 from hearsay.harness.cli.terminal import Terminal, screen_width
@@ -184,6 +185,7 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
             results = explore(explorer, seeds, run, lambda judged: judged.states)
             interrupted = show(console, results, len(seeds), tally)
         _say_tally(console, tally, clock)
+        warn_if_large(store, console)
         if tally.invalid is not None:
             _say_proof(console, tally.invalid, tally)
         bug = chosen.given.get("bug")

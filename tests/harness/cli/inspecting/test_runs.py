@@ -97,3 +97,12 @@ def test_a_moment_can_be_as_rough_as_one_likes(text: str) -> None:
 def test_what_is_no_moment_is_refused(text: str) -> None:
     with pytest.raises(BadInput, match="--since"):
         moment("--since", text)
+
+
+def test_a_search_says_when_the_store_is_large(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hearsay.harness.cli.inspecting.runs.LARGE", 1)
+    options = ("--seeds", "0", "--time", "0.1", "--nodes", "1", "--faults", "none", "--jobs", "1")
+    said = hearsay_here("simulate", *options, "--workload", "register", "--store", store).stdout
+    assert "'hearsay runs --prune' deletes old ones." in said
