@@ -133,7 +133,7 @@ class Conductor:
             waiting = undone(self.tasks, self.findings)
             self._do("runs", self._runs(waiting), len(waiting))
             while items := self._to_look_into(grouped(self.findings)):
-                self._do("examining failures", items, len(items))
+                self._do("examining failures", self._in_time(items), len(items))
         except KeyboardInterrupt:
             return Ending.INTERRUPTED
         return Ending.BUDGET_SPENT if self._skipped else Ending.COMPLETE
@@ -170,19 +170,26 @@ class Conductor:
 
     def _to_look_into(self, groups: list[Group]) -> list[Item]:
         tasks = {task.number: task for task in self.tasks}
-        limit = self.spec.budget.seconds
-        left = None if limit is None else limit - self.seconds
         items: list[Item] = [
             RunAgain(task=tasks[ran.task], attempt=attempt)
             for ran, attempt in to_run_again(groups, tasks, self.spec.budget.reruns)
         ]
         items += [
-            Shrink(task=tasks[ran.task], finding=ran.found[0], run=ran.run, seconds=left)
+            Shrink(task=tasks[ran.task], finding=ran.found[0], run=ran.run)
             for ran in to_shrink(groups, self.spec.budget.groups)
         ]
-        fitting = [item for item in items if self._fits(self._expected(item))]
-        self._skipped |= len(fitting) < len(items)
-        return fitting
+        return list(self._in_time(items))
+
+    def _in_time(self, items: Iterable[Item]) -> Iterator[Item]:
+        """Yield the items for which there is still time when a worker asks for them."""
+        limit = self.spec.budget.seconds
+        for item in items:
+            if not self._fits(self._expected(item)):
+                self._skipped = True
+            elif isinstance(item, Shrink) and limit is not None:
+                yield msgspec.structs.replace(item, seconds=limit - self.seconds)
+            else:
+                yield item
 
     def _fits(self, seconds: float) -> bool:
         limit = self.spec.budget.seconds

@@ -172,6 +172,22 @@ def test_runs_are_expected_to_take_as_long_as_they_did(file: Path) -> None:
     assert not [item for item in workers.did if isinstance(item, Run) and not item.task.live]
 
 
+def test_examining_failures_ends_when_the_time_is_up(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file.write_text(TEXT.replace("reruns = 2", "reruns = 3\nseconds = 1000"))
+    workers = PretendingWorkers()
+
+    def now(_: Conductor) -> float:
+        return 500.0 * sum(isinstance(item, RunAgain) for item in workers.did)
+
+    monkeypatch.setattr(Conductor, "seconds", property(now))
+    directory, record = opened(file)
+    with directory:
+        assert Conductor(directory, record, workers, Nobody()).conduct() is Ending.BUDGET_SPENT
+    assert [type(item) for item in workers.did[-3:]] == [Run, RunAgain, RunAgain]
+
+
 def test_time_spent_before_counts(file: Path) -> None:
     file.write_text(TEXT.replace("reruns = 2", "seconds = 3000"))
     directory, record = opened(file)
