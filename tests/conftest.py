@@ -44,7 +44,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--histories",
         type=int,
-        default=30,
+        default=60,
         help="how many random histories of each model the checkers are compared on",
     )
 

@@ -21,7 +21,7 @@ def test_correct_nodes_are_linearizable(hearsay_simulated):
     run = hearsay_simulated(seed=0)
     assert len(run.history.ops) > 50
 
-@pytest.mark.hearsay(workload="register", bug="forgets-vote", faults="kill", time=6, seed=1)
+@pytest.mark.hearsay(workload="register", bug="forgets-vote", faults="kill", time=10, seed=1)
 def test_wrong_nodes_are_not(hearsay_simulated):
     hearsay_simulated()
 """

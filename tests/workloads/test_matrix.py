@@ -31,6 +31,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import Setting
+from tests.sampling import deep_after
 
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
 """Checkers of the nodes' traces, which are not in the journal."""
@@ -183,32 +184,38 @@ def judged_alike(store: RunStore, simulated: Simulated) -> Verdict:
     return verdict
 
 
+def failing_run(workload: str) -> Simulated | None:
+    """Return the first run in which ``workload`` reports its bug."""
+    control = CONTROLS[workload]
+    plans = (
+        plan_of(workload, control.faults, s, time_s=5.0, bug=control.bug, options=control.options)
+        for s in SEEDS
+    )
+    return next(
+        (run for run in map(simulate, plans) if control.seen in found_by_workload(run)), None
+    )
+
+
 @pytest.mark.parametrize("workload", CONTROLS)
-def test_a_workload_finds_its_bug_by_itself_and_blames_no_correct_cluster(
-    workload: str, tmp_path: Path
-) -> None:
+def test_a_workload_finds_its_bug_by_itself(workload: str) -> None:
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/anomalies.py which rule {control.seen} breaks"
     )
-    for seed in SEEDS:
-        plan = plan_of(
-            workload,
-            control.faults,
-            seed,
-            time_s=5.0,
-            bug=control.bug,
-            options=control.options,
-        )
-        simulated = simulate(plan)
-        if control.seen in found_by_workload(simulated):
-            correct = simulate(plan, CORRECT)
-            assert not found_by_workload(correct), f"{workload} also blames correct nodes"
-            assert isinstance(judged_alike(RunStore(tmp_path), simulated), Invalid)
-            assert not isinstance(judged_alike(RunStore(tmp_path), correct), Invalid)
-            return
-    pytest.fail(
+    assert failing_run(workload), (
         f"{workload} did not report {control.seen!r} of the bug {control.bug}, which needs "
         f"{CATALOGUE[control.bug].told('Needs') or 'luck'}; of the bugs of other workloads it "
         f"finds: {bugs_found_by(workload) or 'none'}"
     )
+
+
+@pytest.mark.parametrize("workload", deep_after(3, CONTROLS))
+def test_that_run_passes_without_the_bug_and_files_get_the_same_verdicts(
+    workload: str, tmp_path: Path
+) -> None:
+    simulated = failing_run(workload)
+    assert simulated is not None
+    correct = simulate(simulated.plan, CORRECT)
+    assert not found_by_workload(correct), f"{workload} also blames correct nodes"
+    assert isinstance(judged_alike(RunStore(tmp_path), simulated), Invalid)
+    assert not isinstance(judged_alike(RunStore(tmp_path), correct), Invalid)

@@ -115,7 +115,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a node records the wrong reason for stopping": Lie(
         Stopped,
-        "The reason is for people. What went wrong is seen in the events before.",
+        "The reason is for people. The preceding events show what went wrong.",
         lambda e, _: replace(e, reason="out of order"),
     ),
 }

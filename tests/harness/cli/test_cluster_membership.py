@@ -58,10 +58,8 @@ def eventually(look: Callable[[], bool]) -> None:
     assert any(look() for _ in range(200))
 
 
-@pytest.mark.parametrize(
-    "tls",
-    [pytest.param(False, marks=pytest.mark.deep, id="in the clear"), pytest.param(True, id="TLS")],
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("tls", [False, True], ids=["in the clear", "TLS"])
 def test_a_node_is_added_leads_and_another_is_removed(tmp_path: Path, tls: bool) -> None:
     where, elsewhere = ("--data", tmp_path), tmp_path / "elsewhere"
     known = ("--configuration", tmp_path / "cluster-configuration.json")

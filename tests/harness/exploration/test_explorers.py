@@ -30,6 +30,7 @@ from hearsay.harness.run.store import RunStore
 from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, Simulated, read_plan, simulate
 from tests.harness.determinism import lines
+from tests.sampling import deep_after
 
 FRESH = partial(draw_plan, given={"workload": "register", "time_s": 5.0, "rate_hz": 50.0})
 
@@ -95,7 +96,7 @@ def run() -> Simulated:
     return simulate(next(plan for plan in plans if plan.world.clock.drift_max_ppm))
 
 
-@pytest.mark.parametrize("stream", STREAMS)
+@pytest.mark.parametrize("stream", deep_after(2, STREAMS))
 def test_a_stream_that_is_drawn_anew_changes_the_run(run: Simulated, stream: str) -> None:
     config = structs.replace(run.plan.config, reseeded={stream: 1234})
     other = simulate(Plan(config=config, schedule=run.plan.schedule, world=run.plan.world))

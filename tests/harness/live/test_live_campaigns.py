@@ -105,14 +105,12 @@ def test_a_campaign_on_the_correct_cluster_is_valid_and_judged_alike_again(tmp_p
     assert shown["faults"]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("bug", "faults", "anomaly"),
     [
-        pytest.param("stale-read", "partition", "not linearizable", marks=pytest.mark.deep),
-        pytest.param(
-            *("minority-commit", "partition", "nodes had it on disk"),
-            marks=pytest.mark.deep,
-        ),
+        ("stale-read", "partition", "not linearizable"),
+        ("minority-commit", "partition", "nodes had it on disk"),
         ("forgets-vote", "kill", "terms never go back"),
     ],
 )

@@ -215,7 +215,7 @@ def test_a_fault_says_what_it_does_and_which_way_its_links_are_cut() -> None:
     ]
     told = [(row["meaning"], row["colour"]) for row in faults_payload(faults, end=100)]
     assert told == [
-        ("kills the target and deletes all that it had on disk", "disk"),
+        ("kills the target and deletes all its data", "disk"),
         ("n0 does not hear n1, n2", "cut"),
         ("links get slower, by a latency with jitter", "other"),
         ("processes are killed (SIGKILL) and restarted later", "kill"),

@@ -105,12 +105,15 @@ def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: 
 
 @pytest.mark.parametrize(
     "node",
-    [
-        {"heartbeats": "plain", "shape": "star"},
-        {"shape": "star"},
-        {"children_max": 1},
-        {"children_max": 2, "depth_max": 3},
-    ],
+    deep_after(
+        2,
+        [
+            {"heartbeats": "plain", "shape": "star"},
+            {"shape": "star"},
+            {"children_max": 1},
+            {"children_max": 2, "depth_max": 3},
+        ],
+    ),
     ids=["plain", "star", "line", "tree"],
 )
 def test_every_topology_survives_bad_weather(node: dict[str, int | str | None], depth: int) -> None:

@@ -10,6 +10,7 @@ from io import StringIO
 from pathlib import Path
 from typing import Final
 
+import pytest
 from rich.console import Console
 
 from hearsay.harness.cli.running.simulate import JudgedSeed, SeedTotals, remark_on_one_seed, show
@@ -40,6 +41,7 @@ VALID: Final = JudgedSeed(
 )
 
 
+@pytest.mark.deep
 def test_who_breaks_it_off_twice_is_told_what_was_judged_all_the_same(tmp_path: Path) -> None:
     # This happens when somebody stops a whole group of processes.
     process = subprocess.Popen(

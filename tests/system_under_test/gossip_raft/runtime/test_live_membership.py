@@ -123,8 +123,10 @@ def trace(directory: Path, node: str) -> list[NodeEvent]:
     return [decoder.decode(line) for line in lines]
 
 
-@pytest.mark.deep
-@pytest.mark.parametrize("tls", [False, True], ids=["in the clear", "TLS"])
+@pytest.mark.parametrize(
+    "tls",
+    [pytest.param(False, marks=pytest.mark.deep, id="in the clear"), pytest.param(True, id="TLS")],
+)
 async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path, tls: bool) -> None:
     certificates = tmp_path / "tls" if tls else None
     if certificates is not None:
