@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Hashable, Iterable, Iterator
-from dataclasses import dataclass
-from typing import Any, Final, TypeVar, assert_never
+from dataclasses import dataclass, fields
+from typing import Final, assert_never
 
 import msgspec
 import numpy as np
-from numpy.typing import NDArray
 
 from hearsay.histories.call import (
     Append,
@@ -41,8 +40,6 @@ NO_VERSION: Final = -1
 
 _encode: Final = msgspec.json.Encoder().encode
 _NIL: Final = identity(None)
-
-AnyArray = TypeVar("AnyArray", bound=NDArray[Any])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,6 +85,12 @@ class TxnColumns:
     keys: tuple[str, ...]
     values: tuple[Value, ...]
 
+    def __post_init__(self) -> None:
+        # Numba would compile every kernel a second time for arrays that can be written.
+        for field in fields(self):
+            if isinstance(column := getattr(self, field.name), np.ndarray):
+                column.flags.writeable = False
+
 
 def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
     """Convert transactions to arrays.  A single read, write or append counts as a transaction.
@@ -113,7 +116,7 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
         process=_longs(table.process),
         outcome=_bytes(table.outcome),
         offset=_longs(table.offset),
-        f=_frozen(np.where(argument == NO_VERSION, READ, WRITE).astype(np.uint8)),
+        f=np.where(argument == NO_VERSION, READ, WRITE).astype(np.uint8),
         key=_small(table.key),
         argument=argument,
         seen_offset=seen_offset,
@@ -206,7 +209,7 @@ class _Table:
         )
         seen_offset = np.zeros(len(self.key) + 1, dtype=np.int64)
         seen_offset[at + 1] = read != NO_VERSION
-        return _frozen(np.cumsum(seen_offset)), _frozen(read[read != NO_VERSION])
+        return np.cumsum(seen_offset), read[read != NO_VERSION]
 
     def _seen_lists(self) -> tuple[Int64s, Int32s]:
         micro, count, begin = array("q"), array("q"), array("q")
@@ -228,7 +231,7 @@ class _Table:
         begins, counts = (np.zeros(len(self.key), dtype=np.int64) for _ in range(2))
         begins[_longs(micro)], counts[_longs(micro)] = _longs(begin), _longs(count)
         seen_offset = np.concatenate([[0], np.cumsum(counts)])
-        return _frozen(seen_offset), _frozen(_small(shown)[_spans(begins, counts)])
+        return seen_offset, _small(shown)[_spans(begins, counts)]
 
     def _new_key(self, name: str) -> int:
         self._versions.append({})
@@ -287,17 +290,12 @@ def _outcome_number(outcome: Outcome) -> int:
 
 
 def _longs(column: array[int]) -> Int64s:
-    return _frozen(np.frombuffer(column, dtype=np.int64))
+    return np.frombuffer(column, dtype=np.int64)
 
 
 def _small(column: array[int]) -> Int32s:
-    return _frozen(np.frombuffer(column, dtype=np.int32))
+    return np.frombuffer(column, dtype=np.int32)
 
 
 def _bytes(column: bytearray) -> UInt8s:
-    return _frozen(np.frombuffer(column, dtype=np.uint8))
-
-
-def _frozen(column: AnyArray) -> AnyArray:
-    column.flags.writeable = False
-    return column
+    return np.frombuffer(column, dtype=np.uint8)

@@ -6,13 +6,16 @@ import random
 import subprocess
 import sys
 
+import numpy as np
 import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import engine
 from hearsay.checker.transactions.cycles import graph
+from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
+from hearsay.checker.transactions.polygraph.part import part_of
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.executors import Database, ReadCommitted, Shape, Stale, run
 
@@ -47,3 +50,10 @@ def test_a_small_history_is_judged_without_loading_the_compiler() -> None:
         "assert not {'numba', 'scipy', 'networkx'} & set(sys.modules)\n"
     )
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+def test_a_part_of_a_history_needs_no_kernels_of_its_own() -> None:
+    ops = run(Database, random.Random(0), Shape(txns=4, processes=2, keys=2, lists=True)).ops
+    whole = to_txn_columns(ops, lists=True)
+    part = part_of(whole, infer_from_lists(whole).writes, np.arange(2), lists=True)
+    assert (whole.key.flags.writeable, part.key.flags.writeable) == (False, False)
