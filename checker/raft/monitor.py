@@ -30,6 +30,7 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     Persisted,
     PositionTold,
+    PullFailed,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -261,7 +262,7 @@ class _Node:
             case Stopped():
                 replica.follows()
                 self._runs = False
-            case SourceChosen():
+            case SourceChosen() | PullFailed():
                 pass  # No invariant depends on where a node pulls from (PROTOCOL D3).
             case SnapshotTaken():
                 replica.snapshot_taken(event, here)

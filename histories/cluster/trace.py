@@ -118,12 +118,14 @@ class Committed(TraceEvent, frozen=True, tag="committed"):
     """The node's commit index moved to ``index``, an entry of ``term``.
 
     ``leader_term`` is the term in which the node, being leader, decided this by counting replicas;
-    ``None`` if the node learned it as a follower.
+    ``None`` if the node learned it as a follower.  ``learned_from`` is the node whose answer to a
+    pull said so, or "gossip", or "" if that is not recorded; only diagnoses use it.
     """
 
     index: int
     term: int
     leader_term: int | None
+    learned_from: str = ""
 
 
 class Applied(TraceEvent, frozen=True, tag="applied"):
@@ -196,6 +198,17 @@ class SourceChosen(TraceEvent, frozen=True, tag="source_chosen"):
     source: str
 
 
+class PullFailed(TraceEvent, frozen=True, tag="pull_failed"):
+    """The node gave up a pull from ``source``, and left its own log as it was.
+
+    If ``answered``, the source said that it lacks the node's last entry; otherwise no answer came
+    in time.  Only diagnoses use the event: no invariant depends on it.
+    """
+
+    source: str
+    answered: bool
+
+
 NodeEvent: TypeAlias = (
     Booted
     | TermAdopted
@@ -214,4 +227,5 @@ NodeEvent: TypeAlias = (
     | SnapshotInstalled
     | MembershipChanged
     | SourceChosen
+    | PullFailed
 )

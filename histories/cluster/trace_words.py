@@ -56,6 +56,9 @@ def describe_event(event: trace.NodeEvent) -> str:
             return f"installed a snapshot up to entry {index} of term {term}"
         case trace.SourceChosen(source=source):
             return f"pulls from {source}" if source else "pulls from nobody"
+        case trace.PullFailed(source=source, answered=answered):
+            why = "the logs do not match" if answered else "no answer"
+            return f"gave up a pull from {source}: {why}"
         case trace.MembershipChanged(voters=voters):
             return f"counts the voters {', '.join(voters)}"
         case _:

@@ -317,6 +317,8 @@ def event(e: trace.TraceEvent) -> str:
             return f"voters {','.join(voters)} since {index}"
         case trace.SourceChosen(source=source):
             return f"pulls from {source}"
+        case trace.PullFailed(source=source):
+            return f"gives up its pull from {source}"
         case trace.Stopped(reason=reason):
             return f"STOPPED: {reason}"
         case trace.SnapshotTaken(index=index, term=term):

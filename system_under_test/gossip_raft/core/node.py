@@ -367,7 +367,7 @@ class Node:
             if reached > state.committed_known and rules.advances_commit_from_gossip(
                 last, new.commit
             ):
-                state.learn_commit(reached)
+                state.learn_commit(reached, "gossip")
         if moved:
             self._quorum.count()
             if type(message.body) in (UpdatePosition, PullEntries):

@@ -378,13 +378,13 @@ class NodeState:
     def decide_commit(self, index: LogIndex) -> None:
         """Commit up to ``index``, for which this leader has counted a majority."""
         assert self.leads
-        self._advance_commit(index, self.term)
+        self._advance_commit(index, self.term, "")
 
-    def learn_commit(self, index: LogIndex) -> None:
+    def learn_commit(self, index: LogIndex, learned_from: str = "") -> None:
         """Commit up to ``index``: another node says that this entry of our log is committed."""
-        self._advance_commit(index, None)
+        self._advance_commit(index, None, learned_from)
 
-    def _advance_commit(self, index: LogIndex, leader_term: Term | None) -> None:
+    def _advance_commit(self, index: LogIndex, leader_term: Term | None, learned_from: str) -> None:
         if index > self.log.last.index:
             raise InvariantViolation(
                 f"{self.id} would commit entry {index}, but its log ends at entry"
@@ -398,7 +398,7 @@ class NodeState:
         if reached > self.commit:
             self.commit = reached
             term = self.log[reached].term
-            self.outbox.decided.append(Committed(index=reached, term=term, leader_term=leader_term))
+            self.outbox.decided.append(Committed(reached, term, leader_term, learned_from))
 
     # --- disk ------------------------------------------------------------------
 

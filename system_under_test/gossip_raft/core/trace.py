@@ -76,6 +76,7 @@ class Committed(Struct, frozen=True):
     index: LogIndex
     term: Term
     leader_term: Term | None
+    learned_from: str = ""
 
 
 class Applied(Struct, frozen=True):
@@ -119,6 +120,11 @@ class SourceChosen(Struct, frozen=True):
     source: NodeId
 
 
+class PullFailed(Struct, frozen=True):
+    source: NodeId
+    answered: bool
+
+
 TraceEvent: TypeAlias = (
     Booted
     | TermAdopted
@@ -137,4 +143,5 @@ TraceEvent: TypeAlias = (
     | SnapshotInstalled
     | MembershipChanged
     | SourceChosen
+    | PullFailed
 )

@@ -16,6 +16,7 @@ from hearsay.histories.cluster.trace import (
     MembershipChanged,
     Persisted,
     PositionTold,
+    PullFailed,
     RoleChanged,
     SnapshotTaken,
     SourceChosen,
@@ -112,6 +113,16 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         SourceChosen,
         "Any source is safe, because entries are taken only where they extend the log (D3).",
         lambda e, here: replace(e, source=here.other(e.source)),
+    ),
+    "a node records wrongly how a pull failed": Lie(
+        PullFailed,
+        "A failed pull changes no log. Only diagnoses use the event.",
+        lambda e, here: replace(e, source=here.other(e.source), answered=not e.answered),
+    ),
+    "a node records wrongly who told it of a commit": Lie(
+        Committed,
+        "The commit is checked, whoever told of it. Only diagnoses use the name.",
+        lambda e, _: replace(e, learned_from="nobody"),
     ),
     "a node records the wrong reason for stopping": Lie(
         Stopped,

@@ -31,7 +31,7 @@ from hearsay.system_under_test.gossip_raft.core.replication.sync_source import (
     choose_within_limits,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState, Role
-from hearsay.system_under_test.gossip_raft.core.trace import SourceChosen
+from hearsay.system_under_test.gossip_raft.core.trace import PullFailed, SourceChosen
 from hearsay.system_under_test.gossip_raft.core.types import (
     NEVER,
     LogIndex,
@@ -143,6 +143,7 @@ class Puller:
             self._denied.clear()  # Whatever was wrong with these sources may be over in a new term.
         if self._pull is not None:
             if state.now >= self._pull.deadline:
+                state.outbox.decided.append(PullFailed(self._pull.source, answered=False))
                 self._deny(self._pull.source)
             elif self._overtaken(self._pull.source):
                 self._pull = None
@@ -234,7 +235,8 @@ class Puller:
             self.report()
         # Our log is now a prefix of the source's, so the source's commit point holds for ours.
         state.learn_commit(
-            state.rules.commit_from_source(pulled.commit.index, state.log.last.index)
+            state.rules.commit_from_source(pulled.commit.index, state.log.last.index),
+            message.source,
         )
 
     def on_mismatch(self, message: Message, mismatch: PullMismatch) -> None:
@@ -242,6 +244,7 @@ class Puller:
         if not self._take_answer(message):
             return
         if not state.rules.may_truncate(state.log.last, mismatch.last):
+            state.outbox.decided.append(PullFailed(NodeId(message.source), answered=True))
             self._deny(NodeId(message.source))  # The source is behind: do not truncate (D2).
             return
         keep = common_point(state.log.runs, mismatch.runs)
