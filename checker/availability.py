@@ -397,17 +397,21 @@ def _marching(peace: _Peace, lives: Sequence[_Life]) -> Iterator[Anomaly]:
 
     Only undisturbed waits count: paused nodes notice their time-outs together, when they resume.
     """
-    waits = sorted(
-        until - since
+    ended = sorted(
+        (until, until - since, life.node)
         for life in lives
         for since, until in life.waits
         if life.node in peace.undisturbed(since, until)
     )
+    waits = sorted(length for _, length, _ in ended)
     if len(waits) >= WAITS_MIN and waits[-1] - waits[0] <= waits[0] // 100:
         yield _anomaly(
             "election time-outs are not random",
             f"nodes campaigned after {len(waits)} election time-outs, and each was"
             f" {waits[0] / 1e6:.0f} ms long: nodes that campaign together split the votes for ever",
+            *sorted({node for _, _, node in ended}),
+            since=ended[0][0],
+            at=ended[WAITS_MIN - 1][0],
         )
 
 

@@ -77,8 +77,8 @@ def found(story: Story, events: Sequence[Event]) -> tuple[Anomaly, ...]:
     assert isinstance(verdict, Invalid), verdict
     for anomaly in verdict.anomalies:
         assert rule_broken_by(anomaly.kind), anomaly
-        is_of_all = anomaly.kind == "election time-outs are not random"
-        assert is_of_all or (anomaly.nodes and anomaly.at is not None), anomaly
+        assert anomaly.nodes, anomaly
+        assert anomaly.at is not None, anomaly
     return verdict.anomalies
 
 
