@@ -21,7 +21,7 @@ _REPLICATION: Final = {
     "commit points never go back": "what a node knows to be committed stays committed",
     "commit point within the log": "a node commits only entries that are in its log",
     "commit rule": "a leader commits an entry once a majority has it on disk, and entries of "
-    "earlier terms only together with one of its own",
+    "earlier terms only together with one of its own; followers commit only what a leader has",
     "one committed log": "all nodes commit the same entry at each index",
     "committed entries are never truncated": "no node drops an entry that it knows to be committed",
     "applied is a prefix of committed": "a node applies only committed entries, in their order",

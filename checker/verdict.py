@@ -48,6 +48,7 @@ class Anomaly:
         explanation: One sentence for a person, naming processes, values and times.
         headline: The same in a few words, if ``explanation`` is too long for a title.
         diagnosis: The cause inside the cluster, if the nodes' traces prove it.
+        rule: The rule that the diagnosis found broken, if it is more exact than that of ``kind``.
         details: Further lines: the events, the states that were possible.
         at: The time at which it became visible, in nanoseconds of the run. If the checker does not
             set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
@@ -72,6 +73,7 @@ class Anomaly:
     cycle: tuple[Dependency, ...] = ()
     headline: str = ""
     diagnosis: str = ""
+    rule: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -110,7 +110,7 @@ def failure_lines(
 
 def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list[str]:
     lines = [in_rows(f"  {anomaly.explanation}", room.sentence, width)] if anomaly.headline else []
-    if rule := rule_broken_by(anomaly.kind):
+    if rule := anomaly.rule or rule_broken_by(anomaly.kind):
         when = "" if anomaly.at is None else f" at {_moment(Nanos(anomaly.at), history)}"
         where = f" on {', '.join(anomaly.nodes)}" if anomaly.nodes else ""
         lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
@@ -177,7 +177,7 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
 def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
     yield f"{anomaly.kind} ({anomaly.source}), found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
-    if rule := rule_broken_by(anomaly.kind):
+    if rule := anomaly.rule or rule_broken_by(anomaly.kind):
         yield f"  (the rule: {rule})"
     names_operations = _names_operations(anomaly.details)
     if anomaly.evidence and not names_operations:

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import combinations
-from typing import Final, NamedTuple
+from itertools import combinations, pairwise
+from typing import Final
 
 from hearsay.checker.linearizability.explanation.elements import REPEATED
 from hearsay.checker.linearizability.explanation.phrases import Acts
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.harness.judging.surroundings import Surroundings
+from hearsay.harness.judging.traced import NOTHING, Found
 from hearsay.harness.run.client_log import Attempt
 from hearsay.histories.call import Add, Append, Failed, Ok, Read, Txn, Write
 from hearsay.histories.cluster.trace import (
@@ -58,20 +59,6 @@ class _State:
     @property
     def may_lead(self) -> bool:
         return not self.role.startswith("a ")
-
-
-class Found(NamedTuple):
-    """A diagnosis: a sentence that says what went wrong (no full stop), and the nodes to blame.
-
-    ``at`` is when they went wrong, if that was before clients could see it.
-    """
-
-    said: str = ""
-    nodes: tuple[str, ...] = ()
-    at: int | None = None
-
-
-NOTHING: Final = Found()
 
 
 _STOPS: Final = frozenset({"kill", "terminate", "lose-power", "tear-log", "flip-bit"})
@@ -150,28 +137,31 @@ class Diagnosis:
                         entry = _Entry(history.op(index), node, event.index, event.term)
                         self._entries.setdefault(index, entry)
 
-    def added_to(self, verdict: Verdict) -> Verdict:
-        """Return ``verdict`` with a diagnosis for each anomaly that has one."""
+    def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
+        """Return ``verdict`` with a diagnosis for each anomaly that has one.
+
+        ``first`` is the first anomaly of the run.  If traces show it, its diagnosis may name other
+        nodes, an earlier moment and a more exact rule.  Later anomalies may be mere consequences,
+        and must not move ahead of it.
+        """
         if not isinstance(verdict, Invalid):
             return verdict
-        found = ((each, self.of(each)) for each in verdict.anomalies)
-        return replace(
-            verdict,
-            anomalies=tuple(
-                replace(
-                    each,
-                    diagnosis=said,
-                    nodes=each.nodes or nodes,
-                    at=each.at if at is None else at,
-                )
-                for each, (said, nodes, at) in found
-            ),
-        )
+        diagnosed = (self._diagnosed(each, is_first=each is first) for each in verdict.anomalies)
+        return replace(verdict, anomalies=tuple(diagnosed))
+
+    def _diagnosed(self, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
+        said, nodes, at, rule = self.of(anomaly)
+        if anomaly.evidence:
+            nodes = anomaly.nodes or nodes
+        elif not is_first:
+            return replace(anomaly, diagnosis=said)
+        at = anomaly.at if at is None else at
+        return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, at=at, rule=rule)
 
     def of(self, anomaly: Anomaly) -> Found:
         """Return the diagnosis of ``anomaly``; its sentence is "" if no cause is known."""
         if not anomaly.evidence:
-            return Found(self._around.explain(anomaly))
+            return self._around.explain(anomaly)
         count = len(self._history.ops)
         ops = [self._history.op(index) for index in anomaly.evidence if index < count]
         acts = Acts(clock_for(ops))
@@ -194,6 +184,8 @@ class Diagnosis:
         if anomaly.cycle:  # No single answer is wrong.
             return self._together(answered, acts)
         if (found := self._executed_again(anomaly, entries, acts)) is not NOTHING:
+            return found
+        if (found := self._renamed(anomaly, ops, acts)) is not NOTHING:
             return found
         before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
         return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
@@ -294,6 +286,30 @@ class Diagnosis:
             (entry.node,),
             None if entry.node in self._around.shifted else copies[second],
         )
+
+    def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Found:
+        """Say who passed on the append of a repeated element under another client's name."""
+        added = [op for op in ops if isinstance(op.call, Append)]
+        if not anomaly.headline.startswith(REPEATED) or len(added) != 1 or self._around.shifted:
+            return NOTHING
+        clients = {each.client for sent in self._attempts.values() for each in sent}
+        for asked, again in pairwise(self._attempts.get(added[0].index, ())):
+            for node in sorted(self._traces.keys() - {asked.node}):
+                for event in self._traces[node]:
+                    if (
+                        isinstance(event, Answered)
+                        and event.client not in clients
+                        and asked.departed <= event.at <= again.departed
+                    ):
+                        return Found(
+                            f"{asked.node} was asked for {_named(added[0], acts)}, and {node} then"
+                            f' executed entry {event.index} for "{event.client}", which is not a'
+                            " client's name; so it did not recognize the client's next attempt",
+                            (asked.node,),
+                            asked.departed,
+                            "a node forwards a request under the name of its client",
+                        )
+        return NOTHING
 
     def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
         """Say that an element appears more than once because its append was sent again; else ""."""

@@ -2,15 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from typing import Final
 
-from hearsay.checker.raft.life import Leadership, cluster_life, value_at
+from hearsay.checker.anomalies import rule_broken_by
+from hearsay.checker.raft.life import Leadership, value_at
 from hearsay.checker.verdict import Anomaly
+from hearsay.harness.judging import stalls, wrong_copies
+from hearsay.harness.judging.traced import NOTHING, Found, Traced, seconds
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
-from hearsay.histories.cluster.trace import NodeEvent, Voted
+from hearsay.histories.cluster.trace import (
+    Booted,
+    NodeEvent,
+    Persisted,
+    SnapshotInstalled,
+    Stopped,
+    Voted,
+)
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.op import SECOND
 from hearsay.nemesis.partition import cuts_in
+
+STEP_DOWN: Final = "a leader steps down as soon as it sees a later term"
+UP_TO_DATE: Final = "a node votes only for a candidate whose log is at least as new as its own"
+NEWER_ONLY: Final = "only a follower drops entries, and only for a log that ends in a later term"
+REPLACE: Final = "a node that installs a snapshot drops a log that lacks the snapshot's last entry"
 
 
 class Surroundings:
@@ -26,7 +41,8 @@ class Surroundings:
     ) -> None:
         self._faults = faults
         self._traces = traces
-        self._life = cluster_life(traces, points_max=None)
+        self._run = Traced(traces)
+        self._life = self._run.life
         self.shifted = {
             node
             for fault in faults
@@ -44,134 +60,211 @@ class Surroundings:
     def faults_of(self, node: str, at: int) -> str:
         """Say which faults kept ``node`` from working as usual, and since when; "" if none did."""
         told = [
-            f"{what} ({fault.kind} since {fault.began / SECOND:.3f} s)"
+            f"{what} ({fault.kind} since {seconds(fault.began)})"
             for fault in self._faults
             if fault.began <= at <= fault.ended and (what := _suffered(fault, node))
         ]
         return " and ".join(told)
 
-    def explain(self, anomaly: Anomaly) -> str:
-        """Explain an anomaly by the situation of its nodes at the time; "" if nothing is known."""
+    def explain(self, anomaly: Anomaly) -> Found:
+        """Explain an anomaly by the situation of its nodes at the time, as far as it is known."""
         if anomaly.at is None or not anomaly.nodes:
-            return ""
+            return NOTHING
         at = anomaly.at
-        told = [self._last_led(at)] if anomaly.kind == "never settles" else []
-        told += [] if self.shifted else self._causes(anomaly, anomaly.nodes[-1], at)
-        told += [self.faults_of(each, at) for each in anomaly.nodes if each not in self.shifted]
-        return "; ".join(filter(None, told))
+        if anomaly.kind == "never settles":
+            found = self._unsettled(anomaly, at)
+        else:
+            found = NOTHING if self.shifted else self._cause(anomaly, anomaly.nodes[-1], at)
+        held = [self.faults_of(each, at) for each in anomaly.nodes if each not in self.shifted]
+        return found._replace(said="; ".join(filter(None, (found.said, *held))))
 
-    def _last_led(self, at: int) -> str:
-        """Say since when there has been no leader; "" if there is one now."""
-        last = max(self._life.leaderships, key=lambda led: led.term, default=None)
-        if last is None:
-            return "no node has ever led" if any(self._traces.values()) else ""
-        if last.node in self.shifted:
-            return ""
+    def _unsettled(self, anomaly: Anomaly, at: int) -> Found:
+        """Say why nobody leads, or why nodes do not keep up with the leader."""
+        # Live nodes go on after the verdict: they hand over their leadership, and stop.
+        led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
+        last = max(led_by_then, key=lambda led: led.term, default=None)
+        if not any(self._traces.values()) or (last is not None and last.node in self.shifted):
+            return NOTHING
+        healed = anomaly.since or 0
         # A trace ends with the last event, and not when the node stops leading.
-        if value_at(self._life.roles[last.node], at, "") == "leader":
-            return ""
-        when = f"{last.until_at / SECOND:.3f} s"
-        return f"nobody has led after {last.node}, which last acted as leader at {when}"
+        if last is not None and self._run.role(last.node, at) == "leader":
+            if self.shifted or any(self._has_stopped(node, at) for node in anomaly.nodes):
+                return NOTHING
+            return stalls.left_behind(self._run, anomaly.nodes, last.node, healed, at)
+        said, gone = "no node has ever led", 0
+        if last is not None:
+            crashes = self._hits(Effect.ENDS_PROCESS, last.node, last.until_at, at)
+            was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
+            gone = crashes[0].began if was_killed else last.until_at
+            said = (
+                f"nobody has led after {last.node}, which last acted as leader at {seconds(gone)}"
+            )
+            if was_killed:
+                said = f"the test ended {last.node}, the last leader, at {seconds(gone)}"
+        if stalls.is_recent(gone, healed, at):
+            return Found(said)
+        found = stalls.leaderless(self._run, anomaly.nodes, max(gone, healed), at, self.shifted)
+        return found._replace(said="; ".join(filter(None, (said, found.said))))
 
-    def _causes(self, anomaly: Anomaly, node: str, at: int) -> Iterator[str]:
+    def _has_stopped(self, node: str, at: int) -> bool:
+        """Return whether ``node`` had stopped by ``at``, and not started again."""
+        booted = max((boot.at for boot in self._run.events(node, Booted, 0, at)), default=0)
+        return bool(self._run.events(node, Stopped, booted, at))
+
+    def _cause(self, anomaly: Anomaly, node: str, at: int) -> Found:
+        run, found = self._run, NOTHING
         match anomaly.kind:
             case "terms never go back" | "recovery":
-                lost = self._latest(Effect.FORGETS, node, at)
-                if lost and not self._last_entry(node, at):
-                    yield (
-                        f"the test took the data of {node} ({lost}); a correct node notices that,"
-                        " and neither votes nor counts until the others have brought it up to date"
-                    )
-                elif crash := self._latest(Effect.ENDS_PROCESS, node, at):
-                    yield f"the test had ended {node} ({crash})"
+                found = Found(self._restart(node, at))
             case "no leader":
-                for each in anomaly.nodes:
-                    roles = [point for point in self._life.roles.get(each, ()) if point.at <= at]
-                    if roles:
-                        role = roles[-1].value.replace("_", "-")
-                        yield f"{each} was a {role} from {roles[-1].at / SECOND:.3f} s on"
+                found = stalls.leaderless(run, anomaly.nodes, anomaly.since or 0, at, ())
             case "one vote a term":
                 term = value_at(self._life.terms.get(node, ()), at, 0)
                 leaders = sorted({led.node for led in self._life.leaderships if led.term == term})
                 if len(leaders) > 1:
-                    yield f"as a result, {' and '.join(leaders)} both became leader of that term"
+                    both = " and ".join(leaders)
+                    found = Found(f"as a result, {both} both became leader of that term")
+            case "commit rule":
+                found = wrong_copies.wrong_commit(run, node, at)
             case "entries come from leaders" | "log matching":
-                for each in anomaly.nodes:
-                    yield from self._unelected(each, at)
-            case "never settles":
-                longest = max((log[-1].value for log in self._life.logs.values() if log), default=0)
-                for each in anomaly.nodes:
-                    log = self._life.logs.get(each, ())
-                    if log and log[-1].value != longest:
-                        yield f"{each} has received no entry since {log[-1].at / SECOND:.3f} s"
+                unelected = (self._unelected(each, at) for each in anomaly.nodes)
+                found = next((each for each in unelected if each.said), NOTHING)
+                found = found if found.said else wrong_copies.wrong_entry(run, node, at)
+            case "one membership change at a time":
+                found = wrong_copies.wrong_voters(run, anomaly.nodes, at)
+            case "a snapshot equals the replayed log" if len(anomaly.nodes) > 1:
+                found = wrong_copies.odd_snapshot(run, node, at)
             case "leader completeness" | "acknowledged entries are kept":
-                yield from self._careless_votes(node, at)
+                found = self._careless_votes(node, at)
             case "unexpected death":
-                yield from self._causes_of_death(anomaly, node, at)
-            case "a node falls behind":
-                for each in anomaly.nodes:
-                    if source := self._source(each, at):
-                        yield f"{each} pulled entries from {source}"
+                found = self._cause_of_death(anomaly, node, at)
+            case "a node falls behind" | "nothing is committed":
+                found = self._held_up(anomaly, at)
             case _:
                 pass
+        return found
 
-    def _unelected(self, node: str, at: int) -> Iterator[str]:
+    def _held_up(self, anomaly: Anomaly, at: int) -> Found:
+        """Say why an entry did not reach the followers in time."""
+        since, leader = anomaly.since or 0, self.leader(at)
+        if leader and not any(f.began <= at and since < f.ended for f in self._faults):
+            found = stalls.left_behind(self._run, tuple(self._traces), leader.node, since, at)
+            if found.rule:
+                return found
+        if anomaly.kind == "nothing is committed":
+            return NOTHING
+        sources = ((each, self._run.source(each, at)) for each in anomaly.nodes)
+        pulled = "; ".join(f"{n} pulled entries from {s}" for n, s in sources if s)
+        found = stalls.circle(self._run, anomaly.nodes[-1], since, at)
+        return found if found.said else Found(pulled)
+
+    def _restart(self, node: str, at: int) -> str:
+        """Say what the test had done to ``node`` before it restarted at ``at``; else ""."""
+        if not self._run.events(node, Booted, at, at):
+            return ""
+        lost = self._latest(Effect.FORGETS, node, at)
+        if lost and not self._run.last_entry(node, at)[0]:
+            return (
+                f"the test took the data of {node} ({lost}); a correct node notices that,"
+                " and neither votes nor counts until the others have brought it up to date"
+            )
+        since = max((b.at for b in self._life.boots if b.node == node and b.at < at), default=0)
+        told = [
+            f"{node} went on calling its writes durable during {fault.kind}"
+            f" ({seconds(fault.began)} to {seconds(fault.ended)})"
+            for fault in self._hits(Effect.HINDERS_DISK, node, since, at)
+            if fault.kind in {"read-only-disk", "fail-sync"}
+            and self._run.events(node, Persisted, fault.began, min(fault.ended, at) - 1)
+        ][:1]
+        ends = self._hits(Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at)
+        if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
+            last = max((e.at for e in self._life.ends if e.node == node and e.at <= at), default=0)
+            when = f"{ends[-1].kind}, after {seconds(max(last, ends[-1].began))}"
+            told.append(f"the test had ended {node} between two of its steps ({when})")
+        elif ends:
+            told.append(
+                f"the test had ended {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
+            )
+        return "; ".join(told)
+
+    def _unelected(self, node: str, at: int) -> Found:
         """Say that ``node`` went on leading in a later term than the one that it had won."""
         won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
         term = value_at(self._life.terms.get(node, ()), at, 0)
-        if won and won[-1].term < term and value_at(self._life.roles[node], at, "") == "leader":
-            yield (
-                f"{node} had won only term {won[-1].term}, but did not step down when it saw a"
-                f" later one at {won[-1].until_at / SECOND:.3f} s: it kept leading in term {term}"
-            )
+        if not won or won[-1].term >= term or self._run.role(node, at) != "leader":
+            return NOTHING
+        return Found(
+            f"{node} had won only term {won[-1].term}, but did not step down when it saw a"
+            f" later one at {seconds(won[-1].until_at)}: it kept leading in term {term}",
+            (node,),
+            won[-1].until_at,
+            STEP_DOWN,
+        )
 
-    def _careless_votes(self, leader: str, at: int) -> Iterator[str]:
+    def _careless_votes(self, leader: str, at: int) -> Found:
         """Say which nodes voted for ``leader`` although their own logs were newer."""
         term = value_at(self._life.terms.get(leader, ()), at, 0)
-        end, last_term = value_at(self._life.logs.get(leader, ()), at - 1, (0, 0))
-        careless = []
+        end, last_term = self._run.last_entry(leader, at - 1)
+        careless, times = {}, []
         for node in sorted(self._traces):
-            for event in self._traces[node]:
-                if isinstance(event, Voted) and (event.term, event.candidate) == (term, leader):
-                    own_end, own_last = value_at(self._life.logs.get(node, ()), event.at, (0, 0))
-                    if (own_last, own_end) > (last_term, end):
-                        careless.append(f"{node} (entry {own_end} of term {own_last})")
-        if careless:
-            yield (
-                f"the log of {leader} ended at entry {end} of term {last_term}, but nodes with"
-                f" newer logs voted for it: {', '.join(careless)}"
-            )
+            for event in self._run.events(node, Voted, 0, at):
+                own_end, own_last = self._run.last_entry(node, event.at)
+                is_for_leader = (event.term, event.candidate) == (term, leader)
+                if is_for_leader and (own_last, own_end) > (last_term, end):
+                    careless[node] = f"{node} (entry {own_end} of term {own_last})"
+                    times.append(event.at)
+        if not careless:
+            return NOTHING
+        return Found(
+            f"the log of {leader} ended at entry {end} of term {last_term}, but nodes with"
+            f" newer logs voted for it: {', '.join(careless.values())}",
+            tuple(careless),
+            min(times),
+            UP_TO_DATE,
+        )
 
-    def _causes_of_death(self, anomaly: Anomaly, node: str, at: int) -> Iterator[str]:
-        boots = [boot.at for boot in self._life.boots if boot.node == node and boot.at <= at]
-        source = self._source(node, at)
-        if crash := self._latest(Effect.ENDS_PROCESS, node, at, since=max(boots, default=0)):
-            yield f"{node} was starting again ({crash})"
-        elif source and "log" in anomaly.explanation:  # An assertion about the log stopped it.
-            last = self._last_entry(source, at)
-            yield f"{node} pulled entries from {source}, whose log ended at entry {last}"
-            if lost := self._latest(Effect.FORGETS, source, at):
-                yield f"{source} had lost its disk ({lost})"
+    def _cause_of_death(self, anomaly: Anomaly, node: str, at: int) -> Found:
+        run = self._run
+        booted = max((b.at for b in self._life.boots if b.node == node and b.at <= at), default=0)
+        if crash := self._latest(Effect.ENDS_PROCESS, node, at, since=booted):
+            return Found(f"{node} was starting again ({crash})")
+        source = run.source(node, at)
+        if not source or "log" not in anomaly.explanation:  # No assertion about the log stopped it.
+            return NOTHING
+        index, term = run.last_entry(node, at)
+        for snapshot in run.events(node, SnapshotInstalled, booted, at):
+            if run.events(node, Persisted, snapshot.at + 1, at) and term < snapshot.term:
+                said = (
+                    f"{node} installed a snapshot up to entry {snapshot.index} of term"
+                    f" {snapshot.term} at {seconds(snapshot.at)}, but kept its own log, which ends"
+                    f" with entry {index} of term {term}"
+                )
+                return Found(said, (node,), snapshot.at, REPLACE)
+        their_index, their_term = run.last_entry(source, at)
+        role = run.role(node, at).replace("_", "-")
+        who = node if role in {"follower", ""} else f"{node}, a {role},"
+        said = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
+        if lost := self._latest(Effect.FORGETS, source, at):
+            said += f"; {source} had lost its disk ({lost})"
+        if "would commit" in anomaly.explanation:
+            return Found(said, rule=rule_broken_by("commit point within the log"))
+        is_needless = "would delete" in anomaly.explanation and their_term <= term
+        return Found(said, rule=NEWER_ONLY if is_needless else "")
 
-    def _last_entry(self, node: str, at: int) -> int:
-        """Return the index of the last entry in the log of ``node``; 0 if it has none."""
-        index, _ = value_at(self._life.logs.get(node, ()), at, (0, 0))
-        return index
-
-    def _source(self, node: str, at: int) -> str:
-        """Return the node from which ``node`` pulled entries; "" if there was none."""
-        return value_at(self._life.sources.get(node, ()), at, "")
+    def _hits(self, effect: Effect, node: str, since: int, until: int) -> list[FaultWindow]:
+        """Return the faults with ``effect`` on ``node`` that began in [since, until]."""
+        return [
+            fault
+            for fault in self._faults
+            if node in fault.nodes
+            and since <= fault.began <= until
+            and effects_of(fault.kind) & effect
+        ]
 
     def _latest(self, effect: Effect, node: str, at: int, since: int = 0) -> str:
         """Name the latest fault that had ``effect`` on ``node``, and its time; "" if none had."""
-        hits = [
-            f"{fault.kind} at {fault.began / SECOND:.3f} s"
-            for fault in self._faults
-            if node in fault.nodes
-            and since <= fault.began <= at
-            and effects_of(fault.kind) & effect
-        ]
-        return hits[-1] if hits else ""
+        hits = self._hits(effect, node, since, at)
+        return f"{hits[-1].kind} at {seconds(hits[-1].began)}" if hits else ""
 
 
 def _suffered(fault: FaultWindow, node: str) -> str:

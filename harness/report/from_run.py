@@ -104,12 +104,13 @@ def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
 
 
 def _diagnosed(analysis: Analysis, talk: Communication) -> Analysis:
-    if not isinstance(analysis.verdict, Invalid):
+    if not isinstance(whole := analysis.verdict, Invalid):
         return analysis
     history, traces = analysis.history, analysis.traces
     writes = writes_of(history, workload_of(analysis.record.config)) if traces else {}
     diagnosis = Diagnosis(history, traces, writes, talk.attempts)
-    verdicts = {name: diagnosis.added_to(each) for name, each in analysis.verdicts.items()}
+    first = whole.anomalies[0]
+    verdicts = {name: diagnosis.added_to(each, first) for name, each in analysis.verdicts.items()}
     return replace(analysis, verdicts=verdicts)
 
 

@@ -211,7 +211,7 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
             anomaly=anomaly,
             is_first=number < len(firsts),
             checker=_finder_of(anomaly, report),
-            rule=rule_broken_by(anomaly.kind),
+            rule=anomaly.rule or rule_broken_by(anomaly.kind),
             span=span,
             drawing=None
             if anomaly.cycle

@@ -15,7 +15,8 @@ from hearsay.checker.verdict import Anomaly, Dependency, Invalid
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.cli.running.zoo import SHRUNK
 from hearsay.harness.judged_run import judged_simulated
-from hearsay.harness.judging.diagnosis import Diagnosis, Found
+from hearsay.harness.judging.diagnosis import Diagnosis
+from hearsay.harness.judging.traced import Found
 from hearsay.harness.run.client_log import Attempt
 from hearsay.harness.run.store import RunStore
 from hearsay.harness.shrinking.regression import read_regression
@@ -145,9 +146,25 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
     )
     copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
     found = Diagnosis(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
-    said, nodes, at = found.of(verdict.anomalies[0])
+    said, nodes, at, _ = found.of(verdict.anomalies[0])
     assert said.startswith("n0 executed process 0's addition of 1 as entry 1, and again as entry 2")
     assert (nodes, at) == (("n0",), 28)
+    renamed = Answered(at=3, index=1, term=1, client="somebody", sequence=1)
+    found = Diagnosis(history, {"n0": [], "n1": [renamed]}, {}, {0: [lost, answered], **READ})
+    assert found.of(verdict.anomalies[0])[1:3] == (("n0",), lost.departed)
+
+
+def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
+    stuck = Anomaly(
+        kind="never settles", source="s", evidence=(), explanation="e", at=90, nodes=("n0",)
+    )
+    found = Diagnosis(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
+    for first, at in [(stuck, 0), (STALE, 90)]:
+        verdict = found.added_to(Invalid((stuck,)), first)
+        assert isinstance(verdict, Invalid)
+        (anomaly,) = verdict.anomalies
+        assert "nobody stood for election" in anomaly.diagnosis
+        assert (anomaly.at, bool(anomaly.rule)) == (at, first is stuck)
 
 
 @pytest.mark.parametrize(
@@ -227,7 +244,9 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         assert first.nodes, path.stem
         assert first.at is not None, path.stem
         assert rule_broken_by(first.kind), path.stem
-        lines += [f"{path.stem}, on {', '.join(first.nodes)}\n", f"  {headline_of(first)}\n"]
+        lines += [f"{path.stem}, on {', '.join(first.nodes)} at {first.at / 1e9:.3f} s\n"]
+        lines += [f"  {headline_of(first)}\n"]
+        lines += [f"  Rule: {first.rule}\n"] if first.rule else []
         lines += [f"  Diagnosis: {first.diagnosis}\n"] if first.diagnosis else []
     golden.check(Path(__file__).with_name("diagnoses.txt"), "".join(lines))
 

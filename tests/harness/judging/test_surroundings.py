@@ -8,13 +8,14 @@ import msgspec
 import pytest
 
 from hearsay.checker.verdict import Anomaly
-from hearsay.harness.judging.surroundings import Surroundings
+from hearsay.harness.judging.surroundings import UP_TO_DATE, Surroundings
 from hearsay.histories.cluster.trace import (
     Appended,
     Booted,
     NodeEvent,
     RoleChanged,
     SourceChosen,
+    Stopped,
     TermAdopted,
     Voted,
 )
@@ -61,7 +62,7 @@ TRACES: dict[str, list[NodeEvent]] = {
 )
 def test_a_fault_is_named_if_it_held_the_node_at_that_moment(held: FaultWindow, told: str) -> None:
     around = Surroundings([held], {})
-    assert around.explain(violation("commit rule")) == (
+    assert around.explain(violation("commit rule")).said == (
         told and f"{told} ({held.kind} since 2.000 s)"
     )
     assert around.faults_of("n0", 5 * SECOND) == ""
@@ -72,19 +73,19 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(held: FaultWindow, 
     [
         (violation("one vote a term"), "as a result, n0 and n1 both became leader of that term"),
         (violation("a node falls behind"), "n0 pulled entries from n1"),
-        (violation("no leader"), "n0 was a leader from 0.000 s on"),
+        (violation("no leader"), "nobody stood for election from 0.000 s to 3.000 s"),
         (
             violation("unexpected death", "n0 would delete its log"),
-            "n0 pulled entries from n1, whose log ended at entry 7",
+            "n0, a leader, pulled entries from n1, whose log ended at entry 7",
         ),
         (violation("unexpected death", "out of memory"), ""),
     ],
     ids=["two votes", "behind", "role", "assertion", "other death"],
 )
 def test_traces_tell_what_led_to_a_violation(found: Anomaly, told: str) -> None:
-    assert Surroundings([], TRACES).explain(found) == told
+    assert Surroundings([], TRACES).explain(found).said == told
     # Times of nodes with wrong clocks cannot be compared.
-    assert Surroundings([fault("bump-clock", "n1")], TRACES).explain(found) == ""
+    assert Surroundings([fault("bump-clock", "n1")], TRACES).explain(found).said == ""
 
 
 def test_who_voted_for_a_candidate_with_an_older_log_is_named() -> None:
@@ -99,10 +100,11 @@ def test_who_voted_for_a_candidate_with_an_older_log_is_named() -> None:
         "n2": [Appended(at=1, index=6, term=1, digest=0), Voted(at=3, term=2, candidate="n0")],
     }
     lost = replace(violation("leader completeness"), at=4)
-    assert Surroundings([], traces).explain(lost) == (
+    assert Surroundings([], traces).explain(lost).said == (
         "the log of n0 ended at entry 6 of term 1, but nodes with newer logs voted for it: n1"
         " (entry 7 of term 1)"
     )
+    assert Surroundings([], traces).explain(lost)[1:] == (("n1",), 3, UP_TO_DATE)
 
 
 def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -> None:
@@ -111,8 +113,10 @@ def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -
         for node, at in [("n0", 2), ("n1", 1)]
     }
     traces["n0"].insert(0, RoleChanged(at=1, role="leader", term=1))
+    # Live nodes hand over and stop after the verdict.
+    traces["n1"] += [RoleChanged(4 * SECOND, "leader", 2), Stopped(5 * SECOND, "shut down")]
     stuck = replace(violation("never settles"), nodes=("n0", "n1"))
-    assert Surroundings([], traces).explain(stuck) == "n1 has received no entry since 1.000 s"
+    assert Surroundings([], traces).explain(stuck).said == "n1 has received no entry since 1.000 s"
 
 
 def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
@@ -124,10 +128,15 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
     }
     stuck = violation("never settles")
     said = "nobody has led after n0, which last acted as leader at 2.000 s"
-    assert Surroundings([], traces).explain(stuck) == said
-    assert Surroundings([fault("drift-clock", "n1")], traces).explain(stuck) == said
-    assert not Surroundings([], {"n0": traces["n0"][:1]}).explain(stuck)
-    assert Surroundings([], {"n0": traces["n0"][1:]}).explain(stuck) == "no node has ever led"
+    assert Surroundings([], traces).explain(stuck).said == said
+    assert Surroundings([], traces).explain(replace(stuck, at=9 * SECOND))[::2] == (
+        f"{said}; nobody stood for election from 2.000 s to 9.000 s",
+        2 * SECOND,
+    )
+    assert Surroundings([fault("drift-clock", "n1")], traces).explain(stuck).said == said
+    assert not Surroundings([], {"n0": traces["n0"][:1]}).explain(stuck).said
+    never = Surroundings([], {"n0": traces["n0"][1:]}).explain(stuck)
+    assert never.said.startswith("no node has ever led")
 
 
 def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
@@ -136,12 +145,12 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
         TermAdopted(at=2 * SECOND, term=2),
     ]
     wrote = violation("entries come from leaders")
-    assert Surroundings([], {"n0": kept}).explain(wrote) == (
+    assert Surroundings([], {"n0": kept}).explain(wrote).said == (
         "n0 had won only term 1, but did not step down when it saw a later one at 2.000 s: it kept"
         " leading in term 2"
     )
     stepped_down = RoleChanged(at=2 * SECOND, role="follower", term=2)
-    assert not Surroundings([], {"n0": [*kept, stepped_down]}).explain(wrote)
+    assert not Surroundings([], {"n0": [*kept, stepped_down]}).explain(wrote).said
 
 
 def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
@@ -157,13 +166,16 @@ def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
         members=("n0",),
     )
     around = Surroundings([fault("lose-disk", "n0")], {"n0": [booted]})
-    told = around.explain(violation("terms never go back"))
+    told = around.explain(violation("terms never go back")).said
     assert told.startswith("the test took the data of n0 (lose-disk at 2.000 s); a correct node ")
     kept = {"n0": [msgspec.structs.replace(booted, last_index=3, last_term=1)]}
-    assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")) == (
+    assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
         "the test had ended n0 (lose-power at 2.000 s)"
     )
+    assert Surroundings([fault("crash-at", "n0")], kept).explain(violation("recovery")).said == (
+        "the test had ended n0 between two of its steps (crash-at, after 2.000 s)"
+    )
     dying = violation("unexpected death")
-    assert Surroundings([fault("kill", "n0")], {}).explain(dying) == (
+    assert Surroundings([fault("kill", "n0")], {}).explain(dying).said == (
         "n0 was starting again (kill at 2.000 s)"
     )

@@ -1,0 +1,106 @@
+"""Answer questions about the traces of a run, and hold the diagnosis that follows from them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, NamedTuple, TypeVar
+
+from hearsay.checker.raft.life import Point, cluster_life, value_at
+from hearsay.histories.cluster.trace import (
+    Appended,
+    Booted,
+    NodeEvent,
+    SnapshotInstalled,
+    Truncated,
+)
+from hearsay.histories.op import SECOND
+
+T = TypeVar("T")
+E = TypeVar("E", bound=NodeEvent)
+
+
+class Found(NamedTuple):
+    """A diagnosis: a sentence that says what went wrong (no full stop), and the nodes to blame.
+
+    ``at`` is when they went wrong, if that was before it showed.  ``rule`` is the rule of the
+    protocol that they broke, if it is more exact than the rule of the anomaly's kind.
+    """
+
+    said: str = ""
+    nodes: tuple[str, ...] = ()
+    at: int | None = None
+    rule: str = ""
+
+
+NOTHING: Final = Found()
+
+
+class Traced:
+    """The events of every node, on one clock, and the summary of them (``life``)."""
+
+    def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
+        self.traces = traces
+        self.life = cluster_life(traces, points_max=None)
+
+    def events(self, node: str, kind: type[E], since: int, until: int) -> list[E]:
+        """Return the events of one kind that ``node`` recorded in [since, until]."""
+        trace = self.traces.get(node, ())
+        return [e for e in trace if isinstance(e, kind) and since <= e.at <= until]
+
+    def before(self, node: str, event: NodeEvent) -> Sequence[NodeEvent]:
+        """Return the events of ``node`` that precede ``event``, even at the same time."""
+        trace = self.traces[node]
+        return trace[: next(place for place, each in enumerate(trace) if each is event)]
+
+    def last_entry(self, node: str, at: int) -> tuple[int, int]:
+        """Return (index, term) of the last entry in the log of ``node``; (0, 0) if it has none."""
+        return value_at(self.life.logs.get(node, ()), at, (0, 0))
+
+    def source(self, node: str, at: int) -> str:
+        """Return the node from which ``node`` pulled entries; "" if there was none."""
+        return value_at(self.life.sources.get(node, ()), at, "")
+
+    def role(self, node: str, at: int) -> str:
+        return value_at(self.life.roles.get(node, ()), at, "")
+
+    def log(self, node: str, at: int) -> dict[int, int]:
+        """Return the log of ``node`` at a moment, as ``log_after`` does."""
+        return log_after(event for event in self.traces.get(node, ()) if event.at <= at)
+
+
+def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
+    """Return the term of each entry, by index, in the log of a node after its ``events``.
+
+    Entries that the node only got inside a snapshot are left out, except the last of them.
+    """
+    log: dict[int, int] = {}
+    for event in events:
+        match event:
+            case Appended(index=index, term=term):
+                log[index] = term
+            case Truncated(from_index=index):
+                log = {each: term for each, term in log.items() if each < index}
+            case Booted(last_index=index, last_term=term) if log.get(index) == term:
+                log = {each: term for each, term in log.items() if each <= index}
+            case (
+                Booted(last_index=index, last_term=term) | SnapshotInstalled(index=index, term=term)
+            ) if log.get(index) != term:
+                log = {index: term}
+            case _:
+                pass
+    return log
+
+
+def last_change(points: Sequence[Point[T]], at: int) -> int:
+    """Return when the value that holds at ``at`` began to hold; 0 before the first point."""
+    return max((point.at for point in points if point.at <= at), default=0)
+
+
+def seconds(at: int) -> str:
+    return f"{at / SECOND:.3f} s"
+
+
+def names(nodes: Iterable[str]) -> str:
+    """List nodes in a sentence: "n0, n1 and n2"."""
+    *others, last = sorted(nodes)
+    return f"{', '.join(others)} and {last}" if others else last
