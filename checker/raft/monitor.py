@@ -295,7 +295,7 @@ class _Node:
         if event.incarnation <= self._durable_incarnation:
             self._findings.report(
                 Invariant.RECOVERY,
-                f"{self.name} restarted without all that was on its disk: it counts this start as"
+                f"{self.name} restarted with data missing from its disk: it counts this start as"
                 f" number {event.incarnation}, although it had already recorded start"
                 f" {self._durable_incarnation}",
                 here,

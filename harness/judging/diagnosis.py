@@ -73,7 +73,7 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
     if any({link.source, link.target} == nodes for link in cuts_in(fault.detail)):
         return f"while it was cut off from {op.node}"
     is_down = fault.kind in _STOPS | {"pause"} and op.node in fault.nodes
-    return f"while {op.node} did not run" if is_down else ""
+    return f"while {op.node} was not running" if is_down else ""
 
 
 def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:

@@ -100,9 +100,7 @@ def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, u
             return next((found for found in causes if found.said), idle)
     if not followers:
         return NOTHING
-    led = [each for each in run.life.leaderships if each.node == leader and each.from_at <= until][
-        -1
-    ]
+    *_, led = (one for one in run.life.leaderships if one.node == leader and one.from_at <= until)
     copied = max(led.from_at, *(last_change(run.life.logs[node], until) for node in followers))
     boots = run.events(leader, Booted, 0, led.from_at)[1:]
     restart = f" restarted at {seconds(boots[-1].at)} and" if boots else ""

@@ -77,9 +77,7 @@ def _show_fault(kind: str, *, as_json: bool) -> ExitCode:
         print(json.dumps(_fault_json(kind), indent=2))
         return ExitCode.VALID
     print(f"{kind}: {FAULT_KINDS[kind].summary}.")
-    print(
-        f"\n{_systems(kind).capitalize()} can suffer it. A run with --faults {kind} draws from:\n"
-    )
+    print(f"\n{_systems(kind).capitalize()} can get it. A run with --faults {kind} draws from:\n")
     for variant in variants_of(kind, FIVE):
         print(f"  {variant.describe()}")
     return ExitCode.VALID

@@ -128,7 +128,7 @@ def _write(source: Path, to: Path, options: str = "") -> ExitCode:
         with to.open("x", encoding="utf-8") as file:
             file.write(text)
     except FileExistsError:
-        raise BadInput(f"{to} exists already, and is left as it is; choose another name") from None
+        raise BadInput(f"{to} already exists, and is left as it is; choose another name") from None
     except OSError as error:
         raise BadInput(f"{to}: cannot write it: {error.strerror}") from error
     print(f"Wrote {to}. To test it: hearsay run --system {shlex.quote(str(to))}{options}")

@@ -173,7 +173,7 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
         ("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 40), "while it was cut off from n1"),
         ("isolate", "n2", "n0 <-x-> n2, n1 <-x-> n2", (15, 40), ""),
         ("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 25), ""),
-        ("kill", "n1", "leader", (15, 40), "while n1 did not run"),
+        ("kill", "n1", "leader", (15, 40), "while n1 was not running"),
         ("kill", "n2", "leader", (15, 40), ""),
         ("slow", "n1", "leader", (15, 40), ""),
         ("kill", "n0", "leader", (35, 38), "before its process was ended"),

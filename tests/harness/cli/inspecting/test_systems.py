@@ -25,7 +25,7 @@ def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> 
     assert copy.read_text() == bundled()["etcd"].read_text()
     assert type(load_system(str(copy))).__name__ == "Etcd"
     copy.write_text("mine")
-    with pytest.raises(BadInput, match="exists already"):
+    with pytest.raises(BadInput, match="already exists"):
         copy_system("etcd", copy)
     assert copy.read_text() == "mine"
 
