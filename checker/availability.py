@@ -334,7 +334,7 @@ def _leaderless(
         ):
             yield _anomaly(
                 "no leader",
-                f"none of {', '.join(sorted(rest))} led for {patience.elect / 1e9:.1f} s from"
+                f"{', '.join(sorted(rest))} had no leader for {patience.elect / 1e9:.1f} s from"
                 f" {span.since / 1e9:.3f} s on, although they are a majority and no fault hit them",
                 *sorted(rest),
                 since=span.since,
@@ -362,9 +362,8 @@ def _needless(
                 why = f": {rival} had begun term {term} at {at / 1e9:.3f} s"
             yield _anomaly(
                 "needless election",
-                f"{led.node}, leader of term {led.term}, was replaced at {led.until / 1e9:.3f} s,"
-                f" although no fault had hit it or its majority for {patience.elect / 1e9:.1f} s"
-                f"{why}",
+                f"{led.node}, leader of term {led.term}, was deposed at {led.until / 1e9:.3f} s,"
+                f" although it could still reach a majority{why}",
                 rival,
                 since=led.since,
                 at=int(led.until),

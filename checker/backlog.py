@@ -54,8 +54,8 @@ def _anomaly(node: str, event: Appended, held: int, entries_max: int) -> Anomaly
         source=SOURCE,
         evidence=(),
         explanation=f"{node}, leader of term {event.term}, appended entry {event.index} at"
-        f" {event.at / 1e9:.3f} s, when {held - 1} entries of its own were not yet committed; its"
-        f" configuration allows {entries_max}",
+        f" {event.at / 1e9:.3f} s, and so held {held} uncommitted entries of its own; its"
+        f" configuration allows only {entries_max}",
         at=event.at,
         nodes=(node,),
     )

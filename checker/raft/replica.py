@@ -327,8 +327,8 @@ class Replica:
         should = f"entry {durable.index} of term {durable.term}"
         if not event.last_index:
             return (
-                f"{self._node} restarted with an empty log, as if it were new, although it had had"
-                f" {durable.index} entries on disk"
+                f"{self._node} restarted with an empty log, as if it were new, although its log"
+                f" on disk had reached entry {durable.index}"
             )
         if event.last_index < durable.index:
             return (

@@ -155,8 +155,9 @@ class Diagnosis:
             nodes = anomaly.nodes or nodes
         elif not is_first:
             return replace(anomaly, diagnosis=said)
-        at = anomaly.at if at is None else at
-        return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, at=at, rule=rule)
+        if at is not None:
+            anomaly = replace(anomaly, at=at, until=anomaly.at)
+        return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
 
     def of(self, anomaly: Anomaly) -> Found:
         """Return the diagnosis of ``anomaly``; its sentence is "" if no cause is known."""

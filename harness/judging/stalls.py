@@ -136,7 +136,7 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
     backlog = f"; it was {counted(lacks, 'entry')} behind" if lacks > 0 else ""
     return Found(
         f"from {seconds(failed[0].at)} on, {node} gave up {len(failed)} pulls because no answer"
-        f" came from {names(sources)}, although no fault held{backlog}",
+        f" came from {names(sources)}, with no fault active{backlog}",
         sources,
         failed[0].at,
         ANSWER,

@@ -100,7 +100,7 @@ class Surroundings:
                 f"nobody has led after {last.node}, which last acted as leader at {seconds(gone)}"
             )
             if was_killed:
-                said = f"the test ended {last.node}, the last leader, at {seconds(gone)}"
+                said = f"the test stopped {last.node}, the last leader, at {seconds(gone)}"
         if stalls.is_recent(gone, healed, at):
             return Found(said)
         found = stalls.leaderless(self._run, anomaly.nodes, max(gone, healed), at, self.shifted)
@@ -180,10 +180,10 @@ class Surroundings:
         if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
             last = max((e.at for e in self._life.ends if e.node == node and e.at <= at), default=0)
             when = f"{ends[-1].kind}, after {seconds(max(last, ends[-1].began))}"
-            told.append(f"the test had ended {node} between two of its steps ({when})")
+            told.append(f"the test had stopped {node} between two of its steps ({when})")
         elif ends:
             told.append(
-                f"the test had ended {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
+                f"the test had stopped {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
             )
         return "; ".join(told)
 

@@ -81,4 +81,4 @@ def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
         return None
     since = at if anomaly.since is None else anomaly.since
     began = min([at, since, *(op.invoked for op in ops)])
-    return AnomalySpan(at=at, began=began, ended=max([at, *answers]))
+    return AnomalySpan(at=at, began=began, ended=max([at, anomaly.until or at, *answers]))

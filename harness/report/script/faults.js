@@ -78,12 +78,12 @@ export function faultsAround(moment) {
   const named = (/** @type {Fault} */ fault) => `fault ${nameOfFault(fault).replace(" ", " (")})`;
   const during = faultsDuring(moment, moment);
   if (during.length)
-    return during.map((fault) => `${named(fault)} held${fault.meaning && `: ${fault.meaning}`}`).join("; ");
+    return during.map((fault) => `${named(fault)} was active${fault.meaning && `: ${fault.meaning}`}`).join("; ");
   const before = faults.reduce((/** @type {Fault | null} */ last, fault) =>
     (fault.ended < moment && fault.ended > (last?.ended ?? -1) ? fault : last), null);
   const after = faults.reduce((/** @type {Fault | null} */ next, fault) =>
     (fault.began > moment && fault.began < (next?.began ?? Infinity) ? fault : next), null);
-  return ["no fault held", ...(before ? [`${named(before)} ended ${duration(moment - before.ended)} before`] : []),
+  return ["no fault was active", ...(before ? [`${named(before)} ended ${duration(moment - before.ended)} before`] : []),
     ...(after ? [`${named(after)} began ${duration(after.began - moment)} later`] : [])].join("; ");
 }
 

@@ -108,7 +108,7 @@ function startPlots() {
     closeUp.show(at - 80e6, at + 40e6);
   }
   // A cluster that does not recover is waited for much longer than the run took.
-  const busy = Math.max(ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN, first < 0 ? 0 : anomalies[first].at) - BEGIN;
+  const busy = Math.max(ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN, first < 0 ? 0 : anomalies[first].to) - BEGIN;
   if (busy < (END - BEGIN) * 0.6) overview.show(BEGIN, BEGIN + busy * 1.1); else overview.showAll();
   new ResizeObserver(() => invalidate()).observe(byId("panels"));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => repaint());

@@ -326,7 +326,7 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
 function startMoment() {
   const plot = document.getElementById("moment");
   if (!plot) return;
-  const { at, from, culprit, evidence } = anomalies[0], proof = evidence.map(rowOf).reverse();
+  const { at, from, to, culprit, evidence } = anomalies[0], proof = evidence.map(rowOf).reverse();
   const seen = [...culprit === null ? [] : [rowOf(culprit)], ...proof].filter((one) => one >= 0);
   // A node may have done wrong before the answer that shows it, while another operation waited.
   const row = seen.find((one) => completedAt(one) === at)
@@ -334,8 +334,10 @@ function startMoment() {
   const since = row >= 0 ? ops.invoked[row] : evidence.length ? at : from;
   // Nodes that never settle repeat themselves: the last second holds a round of votes or pulls.
   const began = at - since > LONG ? at - 1e9 : since;
-  const view = new View(overview.whole.from, overview.whole.to, overview.shortest), pad = Math.max((at - began) * 0.3, 40e6);
-  view.show(began - pad, at + pad);
+  // If nodes got stuck at that moment, what they did not do afterwards is the violation.
+  const ended = evidence.length ? at : Math.min(to, at + 2e9);
+  const view = new View(overview.whole.from, overview.whole.to, overview.shortest), pad = Math.max((ended - began) * 0.3, 40e6);
+  view.show(began - pad, ended + pad);
   diagram(plot, view, {
     label: "Nodes, faults and a few messages around the violation", named: true,
     bars: () => seenOf(view, [row, ...proof], 2), choose: (bars) => telling(view, bars, began),

@@ -1,8 +1,7 @@
 // The whole run in a strip, with the interval that the plots show as a window that can be moved and resized.
 
-import { BEGIN, END, TIMED, anomalies, faults, series } from "./data.js";
+import { BEGIN, anomalies, faults, series } from "./data.js";
 import { overview, picked } from "./chosen.js";
-import { duration } from "./format.js";
 import { clipped, colour, sharpCanvas, tinted, whenSeen } from "./paint.js";
 import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
 
@@ -64,8 +63,7 @@ export function start() {
     context.font = `11px ${colour("sans")}`;
     context.textAlign = "right";
     context.textBaseline = "middle";
-    context.fillText("whole run", GUTTER - 8, HEIGHT / 2 - (TIMED ? 7 : 0), GUTTER - 8);
-    if (TIMED) context.fillText(duration(END - BEGIN), GUTTER - 8, HEIGHT / 2 + 7);
+    context.fillText("whole run", GUTTER - 8, HEIGHT / 2, GUTTER - 8);
     if (overview.span >= whole.span * 0.999) return;
     // These lines say that the plots below show the window, and not the whole run.
     context.strokeStyle = colour("focus");

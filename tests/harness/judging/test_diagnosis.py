@@ -17,6 +17,7 @@ from hearsay.harness.cli.running.zoo import SHRUNK
 from hearsay.harness.judged_run import judged_simulated
 from hearsay.harness.judging.diagnosis import Diagnosis
 from hearsay.harness.judging.traced import Found
+from hearsay.harness.report.data import AnomalySpan, span_of
 from hearsay.harness.run.client_log import Attempt
 from hearsay.harness.run.store import RunStore
 from hearsay.harness.shrinking.regression import read_regression
@@ -165,6 +166,7 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
         (anomaly,) = verdict.anomalies
         assert "nobody stood for election" in anomaly.diagnosis
         assert (anomaly.at, bool(anomaly.rule)) == (at, first is stuck)
+        assert span_of(anomaly, HISTORY) == AnomalySpan(at=at, began=at, ended=90)
 
 
 @pytest.mark.parametrize(

@@ -170,10 +170,10 @@ def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
     assert told.startswith("the test took the data of n0 (lose-disk at 2.000 s); a correct node ")
     kept = {"n0": [msgspec.structs.replace(booted, last_index=3, last_term=1)]}
     assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
-        "the test had ended n0 (lose-power at 2.000 s)"
+        "the test had stopped n0 (lose-power at 2.000 s)"
     )
     assert Surroundings([fault("crash-at", "n0")], kept).explain(violation("recovery")).said == (
-        "the test had ended n0 between two of its steps (crash-at, after 2.000 s)"
+        "the test had stopped n0 between two of its steps (crash-at, after 2.000 s)"
     )
     dying = violation("unexpected death")
     assert Surroundings([fault("kill", "n0")], {}).explain(dying).said == (

@@ -217,10 +217,10 @@ def test_a_moment_without_faults_names_the_ones_before_and_after_it(show: Show) 
     with show(report) as tab:
         tab.ask("(at) => hearsay.pickMoment(at)", first.ended + 1_000_000)
         told = tab.text("#picked")
-        assert f"no fault held; fault 1 ({first.kind} n0) ended 1.00 ms before" in told
+        assert f"no fault was active; fault 1 ({first.kind} n0) ended 1.00 ms before" in told
         assert f"fault 2 ({second.kind} " in told
         tab.ask("(at) => hearsay.pickMoment(at)", first.ended)
-        assert f"fault 1 ({first.kind} n0) held" in tab.text("#picked")
+        assert f"fault 1 ({first.kind} n0) was active" in tab.text("#picked")
 
 
 def test_a_legend_keeps_each_colour_with_its_name(show: Show) -> None:

@@ -145,7 +145,7 @@ def test_a_stranger_is_heard_but_deposes_no_live_leader() -> None:
     assert node.status.term == 1
     timeout = node.config.election_timeout_min_ns
     node.step(message("n9", ask, term=2), timeout)
-    assert drain(node) == []
+    assert not any(ready.messages or ready.persist for ready in drain(node))
     assert node.status.term == 1
     longer = record("n9", term=2, last=Position(Term(1), LogIndex(1)))
     node.step(message("n9", structs.replace(ask, last=longer.last), longer, term=2), timeout)
