@@ -125,7 +125,7 @@ class Prepared:
 
 
 Prepare: TypeAlias = Callable[[int], Prepared]
-"""Makes a history with this many operations."""
+"""Makes a history with the given number of operations."""
 
 
 class Cost(Struct, frozen=True):
@@ -148,7 +148,7 @@ def in_columns(history: History) -> History:
         path = Path(directory) / "journal.jsonl"
         write_journal(path, history.ops)
         scanned = scan_journal(path, lambda _: None)
-    assert scanned is not None, "no journal of ours is strange"
+    assert scanned is not None, "the fast reader accepts every journal that we write"
     return scanned.history
 
 
@@ -290,7 +290,7 @@ def _timed(judge: Judge) -> tuple[float, object]:
 
 
 def _is_repeated(turn: int, seconds: float) -> bool:
-    """Return whether a check that took ``seconds`` is short enough for repetition ``turn``."""
+    """Return whether a check that took ``seconds`` is quick enough to run again in ``turn``."""
     return seconds < (_LONG_S if turn < _REPEATS else _SHORT_S)
 
 

@@ -41,7 +41,7 @@ class Fault(Enum):
     STALE = "stale"
     """A read returns a value that was written once, in the middle, and overwritten since."""
     MIXED_UP = "mixed up"
-    """Some reads return a random value, so that only a search can tell whether that is possible."""
+    """Some reads return a random value, so only a search can decide if the history is valid."""
     WORN_OUT = "worn out"
     """At the very end, reads see more changes of the value than crashed operations can explain.
 
@@ -112,7 +112,7 @@ def _more_changes(ops: list[Op]) -> list[Op]:
 
 
 def _mix_up(ops: list[Op], rng: random.Random) -> None:
-    """Replace three late outcomes, failures included, with random answers of similar calls."""
+    """Give three operations near the end the answer of a random call of the same kind."""
     late = range(int(0.95 * len(ops)), len(ops))
     telling = [at for at in late if _tells(ops[at].outcome)]
     for at in telling[:3]:

@@ -2,7 +2,7 @@
 
 Client and server run in processes of their own. They talk directly and through a proxy, by turns:
 single round trips of 1 KiB, bulk transfer, and thousands of connections. gRPC calls also go through
-a relay, which tells calls apart. Here the proxy has this process to itself; in a run it shares the
+a relay, which parses each call. Here the proxy has this process to itself; in a run it shares the
 harness's event loop.
 """
 

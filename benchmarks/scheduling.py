@@ -34,7 +34,7 @@ from hearsay.workloads.generators.base import Completion, Context, Invoke
 OPS: Final = 100_000
 ROUNDS: Final = 5
 AS_FAST_AS_CAN_BE: Final = 1e9
-"""Requested operations per second: so many that the driver never waits."""
+"""Requested operations per second: high enough that the driver never waits."""
 
 FOR_A_DAY: Final = 86_400.0
 TARGET: Final = 30_000
@@ -61,7 +61,7 @@ def generate(config: RunOptions, ops: int) -> None:
 
 
 def drive(config: RunOptions, ops: int, write: Callable[[Event], None]) -> None:
-    """Obey a driver until ``ops`` operations are done; pass its journal to ``write``."""
+    """Run a driver until ``ops`` operations are done; pass each journal event to ``write``."""
     driver = driver_of(config, workload_of(config), Schedule(steps=(heal_at(0),)))
     now, done = Nanos(0), 0
     _obey(driver.start(now), write)

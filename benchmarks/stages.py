@@ -1,7 +1,7 @@
 """Break the latency of writes down into stages, from the traces that our nodes write anyway.
 
 All processes of one machine share its monotonic clock, so times of client, leader and followers can
-be subtracted. Only the follower that is durable first counts: with three nodes, it completes the
+be subtracted. Only the first follower to sync a write counts: with three nodes, it completes the
 majority.
 """
 
@@ -38,7 +38,7 @@ def stage_percentiles(
         leader: The trace of the node that led during all these writes.
         followers: The traces of the others.
 
-    A stage may take negative time: a follower can be durable before the leader is.
+    A stage may take negative time: a follower can sync a write before the leader does.
     """
     instants: dict[int, dict[str, int]] = {
         index: {"sent": before, "received": after} for index, (before, after) in sent.items()

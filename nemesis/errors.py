@@ -18,7 +18,7 @@ class ImpossibleShape(NemesisError, ValueError):
 
 
 class NobodyToHit(NemesisError):
-    """A fault can hit no node: its targets are out of action, or no majority would be left."""
+    """A fault has no node to hit: its targets are out of action, or no majority would be left."""
 
 
 class UnsupportedFault(NemesisError):

@@ -33,7 +33,7 @@ _Result = TypeVar("_Result")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Injected:
-    """A fault that holds, and what it hit.
+    """An active fault, and what it hit.
 
     Attributes:
         fault: The fault as it was scheduled.
@@ -56,15 +56,15 @@ class Injected:
 async def inject(
     fault: Fault, system: SystemUnderTest, rng: random.Random, held: Collection[Injected] = ()
 ) -> Injected:
-    """Inject ``fault`` into ``system``, and return when it holds.
+    """Inject ``fault`` into ``system``, and return once it is active.
 
-    If this raises midway, a part of the fault may hold: ``heal_all`` undoes that.
+    If this raises midway, a part of the fault may be active: ``heal_all`` undoes that.
 
     Args:
         fault: The fault to inject.
-        system: The system that suffers it.
+        system: The system to inject it into.
         rng: Makes the fault's random choices.
-        held: The faults that hold already; see ``hearsay.nemesis.outage``.
+        held: The faults that are already active; see ``hearsay.nemesis.outage``.
 
     Raises:
         NobodyToHit: All targets are out of action already, or a majority needs them.
@@ -133,7 +133,7 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
 
 
 async def heal_all(system: SystemUnderTest) -> str:
-    """Undo every fault that may hold: heal links, resume, start, then readmit all nodes.
+    """Undo every fault that may be active: heal links, resume, start, then readmit all nodes.
 
     This needs no knowledge of what was done, and repeating it is harmless.  Steps for which the
     system lacks the capability are skipped.
@@ -169,7 +169,7 @@ async def heal_all(system: SystemUnderTest) -> str:
 
 
 def check_supported(faults: Iterable[Fault], system: SystemUnderTest) -> None:
-    """Refuse faults that ``system`` cannot suffer, so that a run does not fail halfway.
+    """Refuse faults that ``system`` does not support, so that a run does not fail halfway.
 
     Raises:
         UnsupportedFault: The message names the first such fault and the capability that is missing.

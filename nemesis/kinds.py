@@ -94,7 +94,7 @@ DRIFT_PPM: Final = 4_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FaultSeries:
-    """A series of ``faults``: one begins every ``period_ns``, and each holds for ``held_ns``.
+    """A series of ``faults``: one begins every ``period_ns``, and each lasts for ``held_ns``.
 
     The series is repeated until its time is up, but contains each fault at least once.
     """
@@ -146,7 +146,7 @@ def variants_of(kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
 
 
 def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
-    """Return the kinds that a system can suffer if it has only these ``capabilities``.
+    """Return the kinds that a system supports if it has only these ``capabilities``.
 
     Faults of single calls are left out, because the calls of an unknown system cannot be told
     apart.
@@ -361,7 +361,7 @@ class FaultKind:
         summary: One line that describes it.
         variants: Returns its variants for a cluster of the given nodes, the one aimed at the leader
             first.
-        nodes_min: The size of the smallest cluster that can suffer it.
+        nodes_min: The size of the smallest cluster in which it can be injected.
         unsafe_for_leases: True if clocks may go wrong by more than leases allow for.
     """
 
@@ -401,10 +401,10 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "terminate": FaultKind(
         "processes are asked to end (SIGTERM) and restarted later", _on_nodes(Terminate)
     ),
-    "restart": FaultKind("processes are ended and restarted at once", _always(*_RESTARTS)),
-    "crash-loop": FaultKind("one node is killed whenever it is up again", _crash_loops),
+    "restart": FaultKind("processes are ended and immediately restarted", _always(*_RESTARTS)),
+    "crash-loop": FaultKind("one node is killed again after each restart", _crash_loops),
     "rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
-    "outage": FaultKind("all nodes are down at once", _always(*_OUTAGE)),
+    "outage": FaultKind("all nodes are down at the same time", _always(*_OUTAGE)),
     "skew": FaultKind(
         "clocks are wrong, and later set right", _always(*_SKEW), unsafe_for_leases=True
     ),

@@ -1,7 +1,7 @@
 """Make new schedules from old ones, for a search that tries variations of a promising schedule.
 
-Each mutation is determined by its arguments alone and keeps the laws of ``Schedule``.  The run
-still heals at the same time.
+Each mutation is determined by its arguments alone and preserves the invariants of ``Schedule``. The
+run still heals at the same time.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from hearsay.system_under_test.names import NodeId
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The nodes that are out of action because of the faults that hold.
+    """The nodes that are out of action because of the active faults.
 
     Attributes:
         stopped: Nodes whose processes have ended, are paused or will end.
@@ -45,8 +45,8 @@ class Outage:
     def choose(self, fault: NodeFault, scene: Scene) -> Resolved:
         """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
 
-        1.  If the target is a role, the fault and the faults that hold already silence at most a
-           minority of the members (in a cluster of one or two: one node).  If necessary, the fault
+        1. If the target is a role, this fault and the active ones together silence at most a
+           minority of the members (in a cluster of one or two: one node). If necessary, the fault
            hits fewer nodes, or none.
         2. Named nodes, and ``All``, are hit nevertheless.  The note says if no majority is left.
 

@@ -1,8 +1,8 @@
 """The shapes of partitions, as the links that they cut (Jepsen calls these grudges).
 
 Only links between nodes are cut.  Clients still reach every node, so they can ask a stale leader
-and so expose it.  The order of the arguments decides which node gets which place; callers shuffle
-it.
+and so expose it. The order of the nodes passed in decides where each ends up, so callers shuffle
+them.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def halves(order: Sequence[NodeId]) -> tuple[tuple[NodeId, ...], tuple[NodeId, .
 def bridge(order: Sequence[NodeId]) -> frozenset[Link]:
     """Return the links between two halves; only the first node of ``order`` still hears both.
 
-    Fewer than three nodes have no two halves beside the bridge, and nothing is cut.
+    Nothing is cut if there are fewer than three nodes: the bridge needs a node on each side.
     """
     return between(*halves(order[1:]))
 
@@ -67,7 +67,8 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     side as it needs to form a majority.  A single node loses nothing.
 
     Raises:
-        ImpossibleShape: There are two or three nodes, whose only symmetric majority is all of them.
+        ImpossibleShape: There are two or three nodes, so every node would have to hear all the
+            others.
     """
     count = len(order)
     if 1 < count < RING_MIN:

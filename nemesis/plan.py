@@ -21,9 +21,9 @@ class Pace:
 
     Attributes:
         first_ns: The time before the first fault, for the cluster to settle.
-        duration_min_ns, duration_max_ns: The time for which one fault holds.
+        duration_min_ns, duration_max_ns: The time for which one fault is active.
         recovery_ns: The least time between two faults.
-        interval_ns: The time from the start of one fault to that of the next, on average at most.
+        interval_ns: The upper limit on the average time between the starts of two faults.
         tail_ns: The quiet time at the end, after ``HealAll``.
     """
 
@@ -70,8 +70,8 @@ def plan(
         until_ns: The time at which the run ends.
         pace: The spread of faults over the run; by default there are six in 30 s.
         leader_first: True if each kind begins with the variant aimed at the leader.
-        at_once: The number of faults that may hold at once: the schedule joins this many
-            independent plans.
+        at_once: The number of faults that may be active at the same time: the schedule joins this
+            many independent plans.
 
     Raises:
         ImpossiblePlan: A kind is unknown or needs more nodes, or there is no time.
@@ -122,7 +122,7 @@ def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
 
 
 def _windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
-    """Draw when faults hold, as pairs of start and duration in nanoseconds (whole milliseconds).
+    """Draw the start and duration of each fault, in nanoseconds (whole milliseconds).
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit.

@@ -1,4 +1,4 @@
-"""A schedule: which fault begins when, and for how long it holds.  It can be printed and stored."""
+"""A schedule: which fault begins when, and for how long it lasts. It can be printed and stored."""
 
 from __future__ import annotations
 

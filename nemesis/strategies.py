@@ -1,6 +1,6 @@
 """Hypothesis strategies for targets, faults and schedules.
 
-They draw only faults that a system can be told to suffer; not every one does harm.  They need
+They draw only faults that can be injected into a system; not every one does harm. They need
 Hypothesis, a development dependency.
 """
 
@@ -142,7 +142,7 @@ def partitions(nodes: Sequence[NodeId]) -> st.SearchStrategy[PartitionFault]:
 
 
 def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
-    """Draw any fault that a simulated system can suffer, except ``HealAll``."""
+    """Draw any fault that a simulated system supports, except ``HealAll``."""
     target = targets(nodes)
     return st.one_of(
         st.builds(Kill, target),

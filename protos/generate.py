@@ -17,7 +17,7 @@ from grpc_tools import protoc
 PROTOS: Final = Path(__file__).parent
 GENERATED: Final = PROTOS / "generated"
 PACKAGE: Final = "hearsay/protos/generated"
-"""The folder of the sources as protoc sees it, since generated modules import each other there."""
+"""The source folder as protoc sees it; generated modules import each other by this path."""
 
 
 class GenerationError(Exception):

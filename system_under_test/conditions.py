@@ -1,8 +1,8 @@
 """The conditions that a fault can impose on a directed link, as data, and their random draws.
 
-A condition is imposed on links and lifted again. Several may hold at once, and then all of them
-act. Live runs apply them to connections, bytes and calls (in proxies), simulated runs to messages.
-Both draw their random numbers here.
+A condition is imposed on links and lifted again. Several may be active at the same time, and their
+effects combine. Live runs apply them to connections, bytes and calls (in proxies), simulated runs
+to messages. Both draw their random numbers here.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The harness's view of a system under test: nodes, and the faults that they can suffer.
+"""The harness's view of a system under test: nodes, and the faults they support.
 
 Operations are coroutines that return when the change has really taken effect. A simulated system
-completes them without suspending. A system shows which faults it can suffer by the protocols it
+completes them without suspending. A system shows which faults it supports by the protocols it
 implements (``Killable``, ``Partitionable`` ...), tested with ``isinstance``.
 """
 
@@ -37,8 +37,7 @@ class Evidence:
 
     Attributes:
         words: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing to say.
-        effect: True if the fault took effect, so that the system had to bear it; ``None`` if nobody
-            can tell.
+        effect: True if the fault took effect on the system; ``None`` if that is unknown.
     """
 
     words: str = ""
@@ -46,7 +45,7 @@ class Evidence:
 
 
 UNMET: Final = Evidence("it met no traffic that it could disturb", effect=False)
-"""The evidence of a link condition that did nothing, whatever other faults did on its links."""
+"""The evidence of a link condition that affected no traffic, even if other faults did."""
 
 
 def together(parts: Iterable[Evidence]) -> Evidence:
@@ -87,7 +86,7 @@ class Killable(Protocol):
 @runtime_checkable
 class Terminable(Protocol):
     async def terminate(self, node: NodeId) -> None:
-        """Ask the node's process to end (SIGTERM), or else kill it; return when it is dead."""
+        """Ask the node's process to end (SIGTERM), kill it if needed; return when it is dead."""
 
 
 @runtime_checkable
@@ -98,19 +97,19 @@ class Pausable(Protocol):
     async def resume(self, node: NodeId) -> bool | None:
         """Let a paused process run again. Do nothing if it is running or dead.
 
-        Return whether the node really sent nothing while paused; ``None`` if nobody can tell.
+        Return whether the node really sent nothing while paused; ``None`` if that is unknown.
         """
 
 
 @runtime_checkable
 class Partitionable(Protocol):
-    """A system whose links can be broken. Each condition holds until it is lifted or healed."""
+    """A system whose links can be broken. Each condition lasts until it is lifted or healed."""
 
     def cannot_suffer(self, condition: Condition) -> str | None:
-        """Explain why this system cannot suffer ``condition``; return ``None`` if it can."""
+        """Explain why this system does not support ``condition``; return ``None`` if it can."""
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
-        """Make ``condition`` hold on ``links`` from now on."""
+        """Impose ``condition`` on ``links`` from now on."""
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         """Undo one ``impose`` with the same arguments. Data held back by a cut are lost for good.
@@ -145,8 +144,8 @@ class Reconfigurable(Protocol):
     async def readmit(self, nodes: Collection[NodeId]) -> str:
         """Make those of ``nodes`` that were removed members again, and return what was done.
 
-        Return when all are members, as far as the nodes that answer know, or when it takes too
-        long. Return "" if there was nothing to do.
+        Wait until the nodes that answer report all of them as members, or until a time-out. Return
+        "" if there was nothing to do.
         """
 
     async def transfer(self, target: NodeId | None) -> Evidence:
@@ -158,14 +157,14 @@ class Skewable(Protocol):
     """A system whose nodes' clocks can be made wrong, independently of each other."""
 
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
-        """Make ``condition`` hold for the node's clock, in addition to those that hold already.
+        """Impose ``condition`` on the node's clock, in addition to any active conditions.
 
-        It holds at least until the node's process ends. Return what the clock shows now, where it
-        can be read back.
+        It stays active at least until the node's process ends. Return what the clock shows now, if
+        the clock can be read back.
         """
 
     async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
-        """Undo one ``impose_on_clock`` with the same condition. Do nothing if it does not hold."""
+        """Undo one ``impose_on_clock`` with the same condition. Do nothing if it is not active."""
 
     async def heal_clock(self, node: NodeId) -> None:
         """Lift all conditions: the clock continues from the time it shows, at its original rate."""
@@ -176,13 +175,13 @@ class Fillable(Protocol):
     """A system whose nodes' disks can be full. ``Killable.start`` brings back a node that died."""
 
     async def impose_on_disk(self, node: NodeId, condition: Full) -> None:
-        """Make ``condition`` hold for the node's disk, in addition to those that hold already.
+        """Impose ``condition`` on the node's disk, in addition to any active conditions.
 
-        It still holds when the node is started again.
+        It stays active when the node is started again.
         """
 
     async def lift_from_disk(self, node: NodeId, condition: Full) -> Evidence:
-        """Undo one ``impose_on_disk`` with the same condition. Do nothing if it does not hold.
+        """Undo one ``impose_on_disk`` with the same condition. Do nothing if it is not active.
 
         Return whether it affected any write: "slowed or failed 12 file operations".
         """
@@ -200,7 +199,7 @@ class DiskFaulty(Fillable, Protocol):
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence: ...
 
     async def lose_disk(self, node: NodeId) -> Evidence:
-        """Kill the node and delete all its data, which it finds out when it starts."""
+        """Kill the node and delete all its data; the node notices the loss when it restarts."""
 
 
 @runtime_checkable
@@ -225,7 +224,7 @@ class Damageable(Protocol):
         """Kill the node in the middle of a write: its log ends with an incomplete record."""
 
     async def flip_bit(self, node: NodeId) -> Evidence:
-        """Kill the node and damage durable data, which it finds out when it starts."""
+        """Kill the node and damage durable data; the node notices the damage when it restarts."""
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
         """Start nodes after ``flip_bit``; return how they reacted to the damage."""
@@ -237,7 +236,7 @@ class Moment(Enum):
     ANY = "any"
     PERSIST = "persist"
     PERSISTED = "persisted"
-    """The data are on disk, but nobody knows it yet, not even the node."""
+    """The data are on disk, but the node has not been notified yet."""
     SEND = "send"
 
 

@@ -1,6 +1,7 @@
 """The conditions that a fault can impose on one machine's clock or disk, as data.
 
-A condition is imposed and lifted again. Several may hold at once, and then all of them act.
+A condition is imposed and lifted again. Several may be active at the same time, and their effects
+combine.
 """
 
 from __future__ import annotations

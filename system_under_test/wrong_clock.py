@@ -16,8 +16,8 @@ class WrongClock:
 
     1. Even without faults it may start at ``offset`` and run ``drift_ppm`` parts per million too
        fast, or too slow if that is negative.
-    2. It can be set forward and back. Set back, it stands still until the time it has already shown
-       comes again: what it shows never goes back.
+    2. It can be set forward and back. When it is set back, it stands still until the new time
+       catches up, so its reading never decreases.
     3. The caller that imposes ``Strobing`` must call ``flip`` after every period, with the same
        object: there may be others with equal values.
     """
@@ -61,7 +61,7 @@ class WrongClock:
         return max(self._since + elapsed, true)
 
     def impose(self, condition: ClockCondition, true: int) -> None:
-        """Make ``condition`` hold from ``true`` on, in addition to those that hold already."""
+        """Impose ``condition`` from the true time ``true`` on, in addition to any active ones."""
         self._rebase(true)
         self._conditions.append(condition)
         match condition:
@@ -75,7 +75,7 @@ class WrongClock:
                 assert_never(condition)
 
     def lift(self, condition: ClockCondition, true: int) -> None:
-        """Undo one ``impose`` with the same condition. Do nothing if it does not hold."""
+        """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
         if condition not in self._conditions:
             return
         self._rebase(true)
@@ -104,7 +104,7 @@ class WrongClock:
     def flip(self, strobing: Strobing, true: int) -> bool:
         """Set the clock forward or back, because a period of ``strobing`` is over.
 
-        Return whether the condition still holds, so that ``flip`` must be called again.
+        Return whether the condition is still active, so that ``flip`` must be called again.
         """
         if not any(held is strobing for held in self._conditions):
             return False

@@ -4,7 +4,7 @@ A transfer is one request with two increments.  A snapshot is one transaction th
 account.  Transfers only move money, so the sum of all accounts must be the same in every snapshot.
 
 Finds: snapshots in which money has appeared or vanished: half-done transfers, reads from two
-moments, state that lost half of a request.
+moments, or a request of which half was lost.
 Misses: stale snapshots, whose sum is right, too; and whole transfers that are lost or made twice.
 """
 
@@ -63,7 +63,7 @@ class BankOptions:
     snapshots_percent: int = option(50, "percentage of snapshots; the rest are transfers", most=100)
     funds: Funds = option(
         Funds.BORROWED,
-        "balances at the start: nothing (so accounts may go negative), or given ones",
+        "balances at the start: all 0 (accounts may go negative), or as the first snapshot shows",
     )
 
 

@@ -6,7 +6,8 @@ set begins.  At the end, once all faults are healed, every client reads every se
 
 Finds: elements that are missing for good although they were acknowledged or seen, elements that
 nobody added, and duplicates.
-Misses: how late an element appears (set-full demands it immediately), and the order of messages.
+Misses: how late an element appears (set-full requires it to appear immediately), and the order of
+messages.
 """
 
 from __future__ import annotations

@@ -3,10 +3,10 @@
 The same few values recur all the time.  So a read does not reveal which write it saw, and a
 compare-and-set may succeed by chance.
 
-Finds: what register finds, and bugs that show only when a value recurs: a compare-and-set that is
-executed again after somebody restored the value that it expects.
-Misses: more stale reads than register, as a stale value may equal the current one.  Checking is
-also slower, so keys are replaced sooner.
+Finds: what the workload register finds, and bugs that show only when a value recurs: a
+compare-and-set that is executed again after somebody restored the value that it expects.
+Misses: some stale reads that the workload register finds, as a stale value may equal the current
+one. Checking is also slower, so keys are replaced sooner.
 """
 
 from __future__ import annotations

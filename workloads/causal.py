@@ -1,8 +1,8 @@
 """Registers that all processes read and write, checked for causal consistency.
 
 Every value is written only once to its key.  A process knows of a write if it made it, read it, or
-read something from a process that knew of it.  Once it knows of a write, it must never again see
-what that write replaced, on any key.
+read something from a process that knew of it. Once a process knows of a write to any key, it must
+never again see the value that this write replaced.
 
 Finds: reads that are older than what their process knows: state that was lost, or nodes that serve
 old state to clients that have seen newer.

@@ -122,10 +122,10 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
 def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
     """Return a transaction that is refused if ``version`` is no longer the current one.
 
-    ``key`` holds the list [value, version].  Each version also has a cell of its own.  A put
-    appends to the cell of its version and then turns it into a number, so that the store refuses
-    the append of every later put for that version.  The cell of a future version is free as well,
-    so clients must not ask for one.
+    ``key`` holds the list [value, version]. Each version also has a guard key. A put appends to its
+    version's guard key and then overwrites that with a number. Appending to a number is refused, so
+    every later put for that version fails. The guard keys of future versions are unused too, so
+    clients must not name a future version.
     """
     cell = f"{key}@{version}"
     return core.Txn(
@@ -227,7 +227,7 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
 
 
 def _told(step: Read | Send | Poll, held: core.Value) -> Value:
-    """Return the answer to a step, given what its key held right after it."""
+    """Return the answer to ``step``, given the value of its key right after the step."""
     log = held if isinstance(held, tuple) else ()
     match step:
         case Read():

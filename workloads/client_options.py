@@ -36,16 +36,16 @@ class ClientOptions:
     )
     burst: int = option(
         0,
-        f"calls that begin together, on average; 0: {TXN_BURST} for append, wr and mini with"
-        " --system, else 1",
+        f"average number of calls that begin together; 0 means {TXN_BURST} for append, wr and mini"
+        " with --system, otherwise 1",
         most=1000,
     )
     reconnect_ops: int = option(
-        0, "answers after which a client is replaced by a new one; 0: only when necessary"
+        0, "answers after which a client is replaced by a new one; 0 means only when necessary"
     )
     retries: Retries = option(
         Retries.NONE,
-        "requests that a client repeats: only refused ones, or all, with the same identity",
+        "requests that a client retries: only refused ones, or all (the cluster drops duplicates)",
     )
 
     @property

@@ -5,7 +5,7 @@ in which a missing or repeated increment shows immediately.
 
 Finds: increments that are lost or repeated, and stale reads.  The next answer shows each of them.
 Misses: which of several increments was lost.  Increments of unknown outcome may have been executed
-or not, so they excuse some errors of both kinds.
+or not, so they can hide some lost or repeated increments.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """Inserts that clients make only if nothing is there (Jepsen's test of Adya's G2, by predicates).
 
-Each key has two cells.  In one transaction, a client reads both and adds an element to one.  At
-most one such transaction on a key may find both cells empty.  Hearsay's own store cannot make a
-write depend on a read, so later transactions add their elements, too; that does no harm.
+Each key has two cells, which are lists. In one transaction, a client reads both and adds an element
+to one. At most one such transaction on a key may find both cells empty. Hearsay's own store cannot
+make a write depend on a read, so later transactions add their elements, too; that does no harm.
 
 Finds: two transactions that each missed what the other inserted, into the other cell (write skew)
 or into the same one (lost update), and whatever else is not serializable, such as reads of refused
 inserts.
-Misses: predicates over rows that nobody names, which a key-value store does not have; and stale
-reads, which serializability allows.  The workload append finds stale reads, and can check the same
+Misses: anomalies of range or predicate queries, which a key-value store does not have; and stale
+reads, which serializability allows. The workload append finds stale reads, and can check the same
 files.
 """
 

@@ -224,7 +224,8 @@ class KeyedWorkload(Generic[Chosen]):
         call: Makes the next call on a key, as ``MakeCall`` does, under the options.
         objects: The form in which other tools write the histories of such objects.
         judges: The checkers, in addition to ``VacuityChecker``.
-        eventual: The checkers instead of ``judges`` if the objects need only converge.
+        eventual: The checkers that replace ``judges`` if the objects are only eventually
+            consistent.
         around: Wraps the generator of the calls that ``call`` makes.
         last: Makes the final generator from the latest calls and the number of keys to look at.
         reads: The consistency that reads ask for.

@@ -9,8 +9,8 @@ Finds: a lock held by two processes at once, a release by a process that does no
 a token that does not grow: the effects of a compare-and-set that must not succeed.
 Misses: stale reads, because nothing is read, and the updates that are lost when two clients work
 under one lock.  (The system etcd_lock shows these: it makes the calls of other workloads under a
-lock.)  A lock shows little while a process holds it, and nothing more if nobody knows whether that
-process gave it back.  So there are many locks, and each is used for a short time.
+lock.) Calls on a lock reveal little while it is held, and nothing after a release of unknown
+outcome. So the workload uses many locks, each for a short time.
 """
 
 from __future__ import annotations

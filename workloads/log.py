@@ -1,9 +1,9 @@
 """Batches of raw entries in the replicated log itself (``put_all``), read back from any node.
 
-The store does not interpret these entries.  A read shows what one node has applied: it may be
-behind, but must be a prefix of the one log.  The entries of a batch are adjacent; an entry
-without content is a batch of its own.  At the end one more batch is acknowledged before the log is
-read, so that whatever is missing before it is lost.
+The store does not interpret these entries. A read shows what one node has applied: it may be
+behind, but must be a prefix of the one log. The entries of a batch are adjacent; an entry without
+content is a batch of its own. At the end one more batch is acknowledged before the log is read, so
+an entry that is missing before that batch is lost, not just late.
 
 Finds: acknowledged entries that are lost, duplicated entries, torn batches, an order that
 contradicts real time, and nodes whose logs differ.

@@ -1,8 +1,8 @@
 """Groups of registers, each written only once, and snapshots of whole groups (Jepsen's long-fork).
 
-Two writes to a group are made at a time, and between them transactions read all of its registers.
-One of any two snapshots must have everything that the other has.  If not, two observers saw the
-same two writes in opposite orders (Sovran et al. 2011).
+Writes to a group come in pairs, and between the pairs, transactions read all of its
+registers. Given any two snapshots, one must contain every write that the other contains. If not,
+two observers saw the same two writes in opposite orders (Sovran et al. 2011).
 
 Finds: what parallel snapshot isolation allows and snapshot isolation does not: state that forks and
 is joined again, for example while two leaders serve at a time.
@@ -25,7 +25,7 @@ from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 from hearsay.workloads.options import option
 
 _TURN: Final = 6
-"""Calls on a group from one pair of writes to the next."""
+"""The number of calls on a group from one pair of writes to the next."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,7 @@
 """Counters that only grow, read all the time: none may ever seem to shrink (Jepsen's monotonic).
 
 Reads outnumber increments.  Both return the value of the counter, and only one thing is demanded:
-of two answers, one after the other in real time or to one process, the later one is not smaller.
+if one answer follows another, in real time or within one process, it must not be smaller.
 
 Finds: stale reads and state that goes back: a node that serves what it had applied some time ago,
 or that lost what it had answered.

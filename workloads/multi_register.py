@@ -6,7 +6,7 @@ value only once.  Groups are independent objects, each checked for linearizabili
 Finds: stale, torn and skewed reads, and transactions that take effect only in part:
 everything that strict serializability forbids within a group, real-time order included.
 Misses: anomalies between groups.  If many calls on a group have an unknown outcome, the search may
-give up and the verdict is inconclusive (wr and append can judge any number).
+give up and the verdict is inconclusive (the workloads wr and append have no such limit).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The names that other tools have for the same tests, and what these tests demand by default.
 
-A history of another tool is judged as that tool would judge it, and one of ours as our run asked.
-The options and ``--initial`` of ``hearsay check`` override both.
+A history from another tool is judged as that tool would judge it. A history from Hearsay is judged
+by the options of its run. The options and ``--initial`` of ``hearsay check`` override both.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ log.  At the end the latest queues are emptied, which shows what was still in th
 
 Finds: elements that are lost, duplicated, out of order, or were never put in.
 Misses: stale reads, since nothing is read without being taken.  A dequeue of unknown outcome may
-have taken an element, so it excuses the loss of one.
+have taken an element, so it can hide the loss of one element.
 """
 
 from __future__ import annotations

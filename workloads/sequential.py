@@ -1,9 +1,9 @@
 """Registers that each worker writes one after the other, read in the opposite order.
 
 A worker writes the registers of its group in order, each after the write before it was
-acknowledged.  Others read the group, the last written first.  Once a reader finds a register
-written, every register that it reads later must be written, too (Jepsen's test of sequential
-consistency between keys).
+acknowledged. Other workers read the group in reverse order. Once a reader finds a register written,
+every register that it reads later must be written, too (Jepsen's test of sequential consistency
+between keys).
 
 Finds: writes of one client that others see in another order, or with a gap.
 Misses: the order between different clients (see causal-reverse, long-fork).

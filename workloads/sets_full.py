@@ -1,7 +1,7 @@
 """Sets that live long, with a report on the fate of every element (Jepsen's set-full).
 
-Elements are added to a few sets, each of which is read again and again.  Once an element is known
-to be in, because it was acknowledged or somebody read it, every read that begins later must have
+Elements are added to a few sets, each of which is read again and again. Once an element is known to
+be in a set, because it was acknowledged or somebody read it, every read that begins later must have
 it.
 
 Finds: elements that are lost for good, stale reads (an element is missing and comes back), and

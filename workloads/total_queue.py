@@ -6,7 +6,7 @@ out exactly once.  Many queues promise only that it comes out at least once; for
 
 Finds: elements that are lost, that come out twice, or that nobody put in.
 Misses: elements out of order (see queue).  A dequeue of unknown outcome may have taken an element,
-so it excuses the loss of one.
+so it can hide the loss of one element.
 """
 
 from __future__ import annotations

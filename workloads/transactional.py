@@ -72,12 +72,12 @@ class TxnOptions:
     reads_percent: int = option(50, "percentage of reads among the steps", most=100)
     refused_percent: int = option(
         0,
-        "append only: percentage of transactions that must be refused and leave no trace",
+        "percentage of transactions that must be refused and leave no trace (workload append only)",
         most=100,
     )
     final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
     history: Extent = option(
-        Extent.WHOLE, "extent of the history: if partial, values may come from other writes"
+        Extent.WHOLE, "extent of the history: if partial, reads may see writes that it lacks"
     )
 
 

@@ -6,7 +6,7 @@ wins.
 
 Finds: puts that are lost, two winners of one version, and stale reads.
 Misses: nothing that a single key can show.  If the answer to a put is lost, nobody knows whether it
-won, so many lost answers excuse many errors.
+won, so lost answers can hide errors.
 """
 
 from __future__ import annotations

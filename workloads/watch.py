@@ -1,4 +1,4 @@
-"""Watches: clients write events to a few logs, and others watch them from a revision on (etcd).
+"""Watches: clients write events to a few logs, which others watch from a given revision (etcd).
 
 Each write is a transaction of one event or several, and its answer gives their revisions.  A watch
 returns the events that it has seen, and the next call continues after them.  Some watches start
@@ -29,7 +29,7 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchOptions(MixOptions):
-    """The written values, and the frequency with which logs are watched."""
+    """The options of the watch workload: how events are written and how logs are watched."""
 
     events_max: int = option(2, "limit on the events of one write", least=1, most=9)
     anew_percent: int = option(20, "percentage of watches that begin at the latest write", most=100)

@@ -5,8 +5,9 @@ so a read reveals which write it saw, but not which value that write replaced.  
 the order of the writes from transactions that read a register before they write it.
 
 Finds: lost updates, write skew, aborted and intermediate reads.
-Misses: much of what append finds, since a read reveals one write and not the order of all.  If no
-read orders two writes, the checker accepts whichever order explains the history.
+Misses: much of what the workload append finds, since a read reveals only one write, not the order
+of all writes. If no read orders two writes, the checker accepts whichever order explains the
+history.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 Each system has three nodes on loopback and takes small writes in a closed loop: each writer sends
 its next write when the last is answered. All systems are up during the whole run and take turns in
 short rounds, so that other load on the machine affects them alike; a waiting system costs next to
-nothing. The figures of a cell are over all its rounds.
+nothing. Each figure combines all rounds of one system at one load.
 """
 
 from __future__ import annotations
@@ -252,7 +252,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--seconds", type=float, default=2.0, help="longest time of a round; default 2"
     )
-    parser.add_argument("--writes", type=int, default=20_000, help="write limit of a round")
+    parser.add_argument("--writes", type=int, default=20_000, help="limit on writes per round")
     parser.add_argument(
         "--directory", type=Path, help="directory for the data; default: a temporary one"
     )

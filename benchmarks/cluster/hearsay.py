@@ -124,7 +124,7 @@ class HearsayCluster:
 
 
 async def a_moment() -> None:
-    """Wait 0.1 s before asking again who leads, as nothing tells a client of an election."""
+    """Wait 0.1 s before asking again who leads, because clients are not notified of elections."""
     done = asyncio.get_running_loop().create_future()
     asyncio.get_running_loop().call_later(0.1, done.set_result, None)
     await done

@@ -1,7 +1,7 @@
 """Run one PySyncObj node, which also generates the load if it leads.
 
-PySyncObj's users call a replicated method inside a node's own process, so the benchmark does, too.
-There is no link to a client, which favors PySyncObj. Each line on stdin is a request in JSON,
+PySyncObj's users call a replicated method inside a node's own process, so the benchmark does the
+same. There is no link to a client, which favors PySyncObj. Each line on stdin is a request in JSON,
 each line on stdout its reply. The process ends when stdin does.
 """
 

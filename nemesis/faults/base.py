@@ -36,10 +36,11 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     """A fault that hits the nodes of its target, one after the other.
 
     Attributes:
-        needs: The capabilities that a system must have to suffer the fault and to recover from it.
-        nodes_min: The size of the smallest cluster that can suffer it.
-        silences: True if the node serves no requests while the fault holds, or may stop any moment.
-        removes: True if the node does not belong to the cluster while the fault holds.
+        needs: The capabilities that a system must have for the fault to be injected and undone.
+        nodes_min: The size of the smallest cluster in which it can be injected.
+        silences: True if the node serves no requests while the fault is active, or may stop at any
+            moment.
+        removes: True if the node does not belong to the cluster while the fault is active.
         hits_stopped: True if the fault may also hit a node that is not running.
     """
 
@@ -56,7 +57,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
         raise NotImplementedError
 
     async def do(self, node: NodeId, system: Any) -> Evidence:
-        """Inject the fault into ``node``, and return when it holds.
+        """Inject the fault into ``node``, and return once it is active.
 
         The returned evidence has any details that the fault's kind does not convey.
         """
@@ -65,8 +66,8 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     async def undo(self, nodes: Sequence[NodeId], system: Any) -> Evidence:
         """Undo the fault, and return when that is done.
 
-        The evidence says what was undone ("restarted n0"), and whether the fault took effect if
-        ``do`` could not tell.
+        The evidence says what was undone ("restarted n0"), and, if ``do`` could not know it,
+        whether the fault took effect.
         """
         raise NotImplementedError
 
@@ -87,7 +88,7 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         raise NotImplementedError
 
     async def do(self, links: frozenset[Link], system: Any) -> Evidence:
-        """Inject the fault into ``links``, and return when it holds."""
+        """Inject the fault into ``links``, and return once it is active."""
         raise NotImplementedError
 
     async def undo(self, links: frozenset[Link], system: Any) -> Evidence:
@@ -98,6 +99,6 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         raise NotImplementedError
 
     def unsuited(self, system: Any) -> str | None:
-        """Return why ``system`` cannot suffer the fault despite its capabilities, else ``None``."""
+        """Return why ``system`` cannot take the fault despite its capabilities, or ``None``."""
         del system
         return None

@@ -24,7 +24,7 @@ class ClockFault(NodeFault, frozen=True):
         return f"clock of {describe_target(self.target)}: {self._words()}"
 
     def condition(self) -> ClockCondition:
-        """Return what is wrong with the clocks while the fault holds.
+        """Return what is wrong with the clocks while the fault is active.
 
         Raises:
             ValueError: The fault has impossible values.

@@ -110,7 +110,7 @@ class DiskConditionFault(NodeFault, frozen=True):
     needs: ClassVar[tuple[type, ...]] = (DiskFaulty, Killable)
 
     def condition(self) -> machine.DiskCondition:
-        """Return what is wrong with the disk while the fault holds."""
+        """Return what is wrong with the disk while the fault is active."""
         raise NotImplementedError
 
     async def do(self, node: NodeId, system: DiskFaulty) -> Evidence:

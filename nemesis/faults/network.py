@@ -48,7 +48,7 @@ class Imposed(LinkFault, frozen=True):
 
     @property
     def condition(self) -> Condition:
-        """Return what is wrong with the links while the fault holds."""
+        """Return what is wrong with the links while the fault is active."""
         raise NotImplementedError
 
     async def do(self, links: frozenset[Link], system: Partitionable) -> Evidence:
@@ -63,7 +63,7 @@ class Imposed(LinkFault, frozen=True):
 
 
 class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
-    """The base of partitions, which silently cut links between nodes, or impose ``how`` there."""
+    """The base of partitions, which silently cut links between nodes, or impose ``how`` instead."""
 
     nodes_min = 2
 

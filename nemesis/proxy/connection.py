@@ -3,8 +3,8 @@
 These laws hold for each direction:
 
 1. Order is kept, and what is delivered is a prefix of what was sent.
-2. A cut delivers nothing more: not the bytes that were buffered here, not those that arrive during
-   it, not the news that the sender closed or died.
+2. Nothing is delivered during a cut: buffered bytes, newly arriving bytes, and the news that the
+   sender closed or died are all lost.
 3. A connection that lost anything in this way, or was opened during a cut, is *damaged*.  Its
    stream has a hole, so it is aborted when the link is healed.
 4. A *deserted* side was not told that the other is gone.  Everything it sends is lost, and the

@@ -46,7 +46,7 @@ Opener: TypeAlias = Callable[[socket.socket], str | None]
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class _Imposed:
-    """A condition that holds, and the counts of its links when it began."""
+    """An active condition, and the counters of its links at the time it was imposed."""
 
     links: frozenset[Link]
     condition: Condition
@@ -65,13 +65,14 @@ class ProxyLayer:
     each.
 
     A node may have several services, each at a port of its own; they share the links of their node.
-    If nodes tell each other addresses, each service needs one that is the same for everybody
-    (``shared_address``).  The layer then finds out who connects, and takes the proxy of that pair.
+    If nodes exchange addresses, each service needs an address that is the same for all callers
+    (``shared_address``). The layer then finds out who connects, and uses the proxy of that pair.
 
     Every change takes effect before its call returns, and no call suspends.  After a ``Cut`` no
     byte is passed on, whether it was buffered here or arrives later.  The target may still read
-    what its kernel took before: its receive buffer, and if it does not read, one segment (64 KiB at
-    most) more.  The layer belongs to the event loop that runs when it is made.
+    what the kernel accepted before the cut: the content of its receive buffer and, if that is full,
+    one more segment (64 KiB at most). The layer belongs to the event loop that runs when it is
+    made.
     """
 
     def __init__(
@@ -199,10 +200,10 @@ class ProxyLayer:
         return sum(proxy.connections for proxy in self._proxies.values())
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
-        """Impose ``condition`` on ``links``, in addition to all conditions that hold there.
+        """Impose ``condition`` on ``links``, in addition to the conditions already active there.
 
         A ``Cut`` is silent: connections are still accepted. While the way to the target is cut, the
-        target is not dialed; while the way back is cut, it is heard but nothing is passed on. A
+        target is not dialed; while the way back is cut, its data is read but not passed on. A
         condition on calls begins by breaking the existing connections, unless a relay has parsed
         their calls from the first byte.
         """
@@ -219,9 +220,8 @@ class ProxyLayer:
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         """Lift a condition that was imposed on the same links; other conditions stay.
 
-        Data that it held back is delivered now.  A connection that lost a byte, or the news that
-        one side closed, or was opened during a cut is broken visibly, because its stream has a
-        hole.  The others live on.
+        Data that it held back is delivered now. A connection is reset if its stream has a hole: it
+        lost data or a close, or was opened during a cut. Other connections stay open.
 
         Return what happened on the links since it was imposed, and whether it affected any traffic.
         """

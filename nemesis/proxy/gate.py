@@ -1,4 +1,4 @@
-"""The state of one link: the conditions that hold there, and counts of what happened."""
+"""The state of one link: its active conditions, and counts of what happened."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class LinkCounts:
         bytes_passed: Bytes given to the target's kernel.
         bytes_dropped: Bytes that were lost in a cut, or sent on a half-open connection.
         bytes_delayed: Bytes held back by latency or a limited rate, whatever became of them.
-        ends_delayed: Ends of connections that were heard late.
+        ends_delayed: Connection closes that were delivered late.
         connections_opened: Connections accepted from the link's source.
         connections_refused: Accepted connections that were refused immediately.
         connections_unheard: Connections opened while this link was cut, and therefore never
@@ -81,7 +81,8 @@ class Gate:
     """The state of one link, shared by the two proxies whose connections use it.
 
     A link carries the requests of the connections that its source opened, and the replies of those
-    that its target opened.  Both ask the same gate, which is what makes a one-way cut one-way.
+    that its target opened. Both pass through this gate, so cutting it stops all traffic in this
+    direction only.
 
     ``is_plain`` is true if no condition concerns bytes.  ``heard_at`` is when the source last sent
     anything while the link was plain, in the event loop's time.

@@ -56,7 +56,7 @@ KNOWN_SETTING_MAX: Final = 0xFF
 """Settings with a higher number are not passed on.
 
 Hyperframe writes only the last byte of a setting's number.  The higher ones are extensions, such as
-gRPC's permission to send binary metadata as they are; without it they come in base64.
+gRPC's permission to send binary metadata unencoded; without that setting, gRPC uses base64.
 """
 
 

@@ -24,7 +24,7 @@ class Listener:
     """
 
     def __init__(self, purpose: object, admit: Callable[[socket.socket], None]) -> None:
-        """Listen at once; ``purpose`` says in errors what the listener is for.
+        """Start listening immediately; ``purpose`` names the listener in error messages.
 
         Raises:
             ProxyUnavailable: The operating system has run out of ports or sockets.

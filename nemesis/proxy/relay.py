@@ -197,7 +197,7 @@ class ConnectionRelay:
                     pass
 
     def _renumbered(self, last: int) -> int:
-        """Return the last stream that a server has heard of, by its number on the client's side.
+        """Translate ``last``, the last stream that the server received, to the client's numbering.
 
         Clients assume that later streams were not executed, and gRPC retries them automatically. So
         the result must also cover finished calls, whose answers may be late or lost.

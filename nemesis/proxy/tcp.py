@@ -30,7 +30,7 @@ class Proxy:
         listens: bool = True,
         has_lines: bool = False,
     ) -> None:
-        """Listen at once on a free port, unless all connections will come through ``admit``.
+        """Listen immediately on a free port, unless all connections will come through ``admit``.
 
         Args:
             forward, backward: The two links that its connections use.
@@ -54,7 +54,7 @@ class Proxy:
     @property
     def address(self) -> Address:
         """Return the host and port of the proxy's own listener."""
-        assert self._listener is not None, "all its connections come through admit"
+        assert self._listener is not None, "this proxy has no listener of its own"
         return self._listener.address
 
     def retarget(self, host: str, port: int) -> None:

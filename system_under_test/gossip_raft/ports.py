@@ -28,7 +28,7 @@ class DamagedStorage(Exception):
 
 
 class SyncFailed(Exception):
-    """A write or its sync failed. The data may be on disk or not, and a retry may lie about it."""
+    """A write or its sync failed. The data may be on disk or not, and a retry proves nothing."""
 
 
 class Clock(Protocol):

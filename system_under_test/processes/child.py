@@ -43,7 +43,7 @@ class ChildProcess:
 
     It can be started again whenever it is not running. It has a session of its own, so that Ctrl-C
     in our terminal does not reach it. Its stderr is appended to ``log``. Processes that it starts
-    are paused and killed with it. Start it from a thread that lasts, such as the main one: the
+    are paused and killed with it. Start it from a long-lived thread, such as the main one: the
     kernel kills the process when that thread ends (see ``die_with_parent``).
     """
 

@@ -34,8 +34,7 @@ _INODE_AT: Final = _HEADER.size + 68
 class Openers:
     """Identifies the node that opened a connection.
 
-    Looking for a process among all others takes milliseconds, so those that were found are
-    remembered.
+    Searching all processes takes milliseconds, so the processes that were found are cached.
     """
 
     def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:

@@ -26,7 +26,8 @@ def die_with_parent(parent: int) -> None:
     """Ask the kernel to kill this process when process ``parent``, which started it, ends.
 
     The signal is SIGKILL, because a stopped process reacts to no other. To the kernel the parent is
-    the thread that started us, so whoever passes ``--parent`` must start us from a lasting thread.
+    the thread that started us, so a process that passes ``--parent`` must start us from a
+    long-lived thread.
 
     Raises:
         LiveError: It cannot be arranged, or ``parent`` is gone already.

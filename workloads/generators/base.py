@@ -5,8 +5,8 @@ Laws that every generator keeps:
 1. ``next`` and ``update`` depend only on their arguments: asked twice, a generator answers the
    same.  The caller continues with the generator that is returned.
 2. ``Invoke`` names a process of ``context.free``.
-3. ``Exhausted`` is final.  ``Pending`` is not: it holds until a call completes or until its time
-   has come.
+3. ``Exhausted`` is final. ``Pending`` is not: it lasts until a call completes or its time ``until``
+   is reached.
 
 The caller must report every completed call with ``update``.
 """
@@ -172,8 +172,8 @@ class Stagger:
 
     The gaps are uniform in [0, 2 ``interval``) and counted from when the last call was due, so that
     calling ``next`` late does not lower the rate.  Calls that had to wait for a free process are
-    made up later, but only up to ``BACKLOG_INTERVALS_MAX`` intervals: more would be a burst that
-    nobody asked for.
+    made up later, but only up to ``BACKLOG_INTERVALS_MAX`` intervals: more would cause an unwanted
+    burst.
 
     If ``burst`` is above 1, that many calls on average begin together, and the gaps between such
     groups are that many times as long.  Then calls overlap however fast the system answers.

@@ -298,7 +298,7 @@ class Reserve:
         bounds = [0]
         for count, _ in self.parts:
             bounds.append(bounds[-1] + count)
-        assert bounds[-1] <= workers, f"{bounds[-1]} workers reserved of {workers}"
+        assert bounds[-1] <= workers, f"{bounds[-1]} workers are reserved, but there are {workers}"
         bounds.append(workers)
         return [(first, last - first) for first, last in pairwise(bounds)]
 
@@ -315,8 +315,8 @@ LAST_READS_APART: Final = Nanos(300_000_000)
 def each_when_settled(reads: Sequence[Call]) -> Generator:
     """Return a generator in which every worker lets lagging nodes catch up, then makes ``reads``.
 
-    Each read is repeated until it is answered.  Otherwise an earlier one, which may have been
-    stale, would be the last.
+    Each read is repeated until it is answered. Otherwise the last answered read could be an
+    earlier, stale one.
     """
     settling = (Delay(LAST_READS_APART, Repeat(once(read), LAST_READS)) for read in reads[:1])
     answered = (UntilOk(Delay(LAST_READS_APART, Repeat(once(read)))) for read in reads)
@@ -341,7 +341,7 @@ _NOTHING = _Nothing()
 
 
 def _inward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
-    """Renumber ``process`` for a part, so that its worker is the new number modulo ``count``."""
+    """Renumber ``process`` for one part of a ``Reserve``, which has ``count`` workers."""
     generation, worker = divmod(process, workers)
     return ProcessId(generation * count + worker - first)
 

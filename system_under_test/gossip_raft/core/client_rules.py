@@ -83,8 +83,11 @@ class ClientRules:
         return put
 
     def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
-        """Return the entry to apply, exactly as the log has it: nothing else may influence a
-        state machine (Schneider 1990), not even that the node is about to stop."""
+        """Return the entry to apply, exactly as the log has it.
+
+        Only the log may influence a state machine (Schneider 1990), so ``now`` and ``stops`` (the
+        node is about to stop) are ignored.
+        """
         del now, stops
         return entry
 
@@ -125,8 +128,8 @@ class ClientRules:
     def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
         """Return the length of a lease that is based on a promise of ``promise`` nanoseconds.
 
-        It must end before a promise that was made after it began, even on a clock that is faster by
-        the maximum drift d: l (1 + d) < p (Ongaro 2014, 6.4.1).
+        The lease must expire before the followers' promises do, even if their clocks are faster by
+        the maximum drift: lease * (1 + drift) < promise (Ongaro 2014, 6.4.1).
         """
         return Nanos(promise * (PPM - clock_drift_max_ppm) // PPM)
 
@@ -138,8 +141,9 @@ class ClientRules:
         return commit.term == term
 
     def read_index(self, commit: LogIndex, applied: LogIndex) -> LogIndex:
-        """Return the index that must be applied before a read is answered: the commit point, once
-        the leader knows it (Ongaro 2014, 6.4).
+        """Return the index that must be applied before a read is answered.
+
+        That is the commit point, once the leader knows it (Ongaro 2014, 6.4).
         """
         del applied
         return commit

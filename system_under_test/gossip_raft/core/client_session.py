@@ -1,14 +1,14 @@
 """The client's side of the protocol, as a pure machine that runs one operation at a time.
 
-Laws, in the order in which a reader of histories needs them:
+It guarantees the following laws, on which the checking of histories relies:
 
 1.  ``CallAnswered`` carries a definite answer to the current operation, given to one of its
     transmissions and received before the operation's deadline.
 2.  ``CallRefused`` means that no transmission was executed or ever will be. It is reported only
     when each one was refused (``NotLeader``, ``Unavailable``) or never left.
 3.  Everything else ends as ``CallTimedOut``: the operation may have been executed, or may yet be,
-    at most once. One transmission of unknown fate is enough, whatever was answered to later ones.
-    Without retries there are no later ones.
+    at most once. One transmission of unknown fate leads to this ending, even if all its retries
+    were refused.
 4.  After ``CallTimedOut`` the session is dead: a request of its client may still be under way, so
     the client's name must never be used again.
 5.  All transmissions of one write carry the same (client, sequence), so that the cluster executes
@@ -145,8 +145,8 @@ class Retries(Enum):
     """
 
     NONE = "none"
-    """Retry only refused requests. A transmission of unknown fate ends the operation: at once if
-    the connection broke, otherwise at its deadline.
+    """Retry only refused requests. A transmission of unknown fate ends the operation: immediately
+    if the connection broke, otherwise at its deadline.
     """
     EXACTLY_ONCE = "exactly-once"
     """Also retry requests that may have been executed, under the same identity (law 5)."""
@@ -170,7 +170,7 @@ CAREFUL: Final = ClientPolicy()
 
 
 class ClientSession:
-    """The session of one client, which is one logical process for its whole life.
+    """The session of one client, which is one process of the history for its whole life.
 
     Every operation begins at ``contact``, even if the leader is known: a client that moved to the
     leader for good would never ask a node that wrongly believes that it leads. Clients that roam or

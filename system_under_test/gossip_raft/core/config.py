@@ -18,7 +18,7 @@ PAYLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
 """The size limit of a request's commands, so that its log entry always fits in a message."""
 OPERATIONS_MAX: Final = 10_000
 """The largest number of operations in a request. A node needs about 50 us for each, from arrival
-to answer, and handles no messages meanwhile. Ten times as many would trigger an election."""
+to answer, and handles no messages meanwhile. Ten times the limit would cause an election."""
 OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
 """The limit on operations in progress. A request of maximum size leaves room for others."""
 
@@ -61,8 +61,8 @@ class NodeConfig:
             at least one: a backlog must not outgrow what a message can hold.
         request_timeout_ns: Time after which a request counts as lost, in addition to the time for
             which its answer may be held back.
-        clock_drift_max_ppm: The millionths that one node's clock may gain on another's. Only lease
-            reads depend on it.
+        clock_drift_max_ppm: The most that one node's clock may run faster than another's, in parts
+            per million. Only lease reads depend on it.
         suspicion_intervals: A node is suspected to be down after this many heartbeat intervals
             without news of it, direct or through others.
         indirect_probes: Number of nodes that are asked to probe a suspected node before it counts
@@ -78,8 +78,8 @@ class NodeConfig:
         uncommitted_operations_max: Number of commands, and steps of transactions, in those entries.
         request_bytes_max: Size of the commands of one request.
         inbox_max: Number of messages that wait while the disk is busy.
-        snapshot_entries_max: A snapshot is taken after this many applied entries,
-        snapshot_bytes_max: or after about this many bytes of them.
+        snapshot_entries_max: A snapshot is taken after this many applied entries.
+        snapshot_bytes_max: A snapshot is also taken after about this many bytes of applied entries.
         log_keep: Number of entries before a snapshot that stay in the log, for followers that are
             slightly behind.
         snapshot_chunk_bytes: Size of the part of a snapshot in one answer.

@@ -390,9 +390,10 @@ class Message(Struct, frozen=True):
        * 2**32 + 1, in 64 bits). A reply repeats it.
     2. ``term`` and ``gossip`` show the sender's durable state when the message left, even if the
        body was written earlier. Clients send term 0 and no gossip, and get no gossip.
-    3. ``gossip`` holds the sender's own record, and those of its map that the target is not known
-       to have. ``digest`` begins with the sender's own. A heartbeat has the digests of the whole
-       map; its answer has the newer digests, and always the digest of the target's record.
+    3. ``gossip`` holds the sender's own record, and the other records that the target is not known
+       to have. ``digest`` begins with the digest of the sender's own record. A heartbeat has the
+       digests of the whole map; its answer has the newer digests, and always the digest of the
+       target's record.
     4. ``hears`` says whether the sender has recently heard the target directly.
     """
 

@@ -162,8 +162,8 @@ class Node:
     def disk_full(self, full: bool) -> None:
         """Tell the node whether its disk is full.
 
-        While it is, the node refuses writes and pulls no entries. It still persists the little that
-        it must, such as votes.
+        While it is, the node refuses writes and pulls no entries. It still persists essential
+        state, such as votes.
         """
         self._state.disk_is_full = full
 

@@ -54,7 +54,7 @@ class Persist:
 
 
 Effect: TypeAlias = Record | Persist | Message | Entry
-"""A message is to be sent, and an entry to be applied with ``node.apply``."""
+"""An effect: a ``Message`` means "send it", an ``Entry`` means "apply it with ``node.apply``"."""
 
 
 class Ready(Struct, frozen=True):

@@ -95,7 +95,7 @@ class Rules(ClientRules):
         )
 
     def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
-        """Return the vote that binds us in this term: ours, even if another leads (Raft 5.2)."""
+        """Return our vote in this term; it stands even if another node was elected (Raft 5.2)."""
         del leader
         return vote
 
@@ -123,7 +123,7 @@ class Rules(ClientRules):
         return False
 
     def may_have_promised(self, incarnation: Incarnation) -> bool:
-        """Return whether we may have made a lease promise before a restart; none is on disk."""
+        """Return whether we may have made a lease promise before a restart, which erases it."""
         return incarnation > 1
 
     def is_bound(self, request: RequestVote, now: Nanos, promised_until: Nanos) -> bool:
@@ -233,8 +233,9 @@ class Rules(ClientRules):
     def is_asked_directly(self, silent: Nanos, election_timeout: Nanos) -> bool:
         """Return whether the leader must send an extra heartbeat to a silent voter.
 
-        ``silent`` is how long the voter has been silent. Half a timeout is enough: gossip meets
-        peers in a random order, and may miss one for a whole timeout (PROTOCOL D6, D9).
+        ``silent`` is how long the voter has been silent. The leader sends it after half a timeout,
+        because gossip visits peers in a random order, and may miss one for a whole timeout
+        (PROTOCOL D6, D9).
         """
         return 2 * silent >= election_timeout
 
@@ -328,12 +329,12 @@ class Rules(ClientRules):
     def keeps_sync_source(self, own_last: Position, source: GossipRecord) -> bool:
         """Return whether to keep ``source``.
 
-        Once it has fallen behind us, it has nothing for us (PROTOCOL D3).
+        We drop it once its log is behind ours (PROTOCOL D3).
         """
         return source.last >= own_last
 
     def pull_patience(self, usual: Nanos | None, least: Nanos, most: Nanos) -> Nanos:
-        """Return how long to wait before repeating a pull that should be answered at once.
+        """Return how long to wait before repeating a pull that should be answered immediately.
 
         ``usual`` is a time that hardly any such answer has exceeded so far, so a later answer is
         probably lost (RFC 6298). The result is between ``least`` and ``most``.
@@ -544,8 +545,8 @@ class Rules(ClientRules):
     def may_campaign(self, node: NodeId, membership: Membership) -> bool:
         """Return whether ``node`` may campaign: learners and removed nodes may not.
 
-        Ongaro 2014, 4.2.2 lets removed nodes campaign, since they may have the longest log. Here
-        the others pull that log from them.
+        Ongaro 2014, 4.2.2 lets removed nodes campaign, since they may have the longest log. That is
+        unnecessary here, because the other nodes can pull that log.
         """
         return node in membership.voters
 
@@ -561,8 +562,8 @@ class Rules(ClientRules):
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
         We usually do, because our own log may lag (Ongaro 2014, 4.1). But a stranger's higher term
-        deposes no live leader (4.2.3), since the stranger may have been removed. Without a live
-        leader, that term counts only if the stranger's log is newer than ours, as it is if the
+        does not depose a live leader (4.2.3), since the stranger may have been removed. Without a
+        live leader, that term counts only if the stranger's log is newer than ours, as it is if the
         stranger was added by a committed entry that we lack (PROTOCOL D12).
         """
         return seen <= term or (not leader_is_recent and said_last > own_last)

@@ -85,7 +85,7 @@ class StateMachine:
         return answer
 
     def answer_of(self, client: ClientId) -> SessionAnswer | None:
-        """Return the answer to the newest request of ``client``, which is replicated state."""
+        """Return the answer to the newest request of ``client``; answers are replicated too."""
         return self._answers.get(client)
 
     def read(self, keys: tuple[str, ...]) -> tuple[Value, ...]:

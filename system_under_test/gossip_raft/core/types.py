@@ -19,7 +19,7 @@ NEVER: Final = Nanos(2**63 - 1)
 
 
 class InvariantViolation(AssertionError):
-    """The core reached a state that its rules exclude: always a bug, never caught inside."""
+    """The core reached a state that its rules exclude: a bug, which the core never catches."""
 
 
 class Position(NamedTuple):

@@ -28,7 +28,7 @@ class ServesStaleReads(Rules):
     """Every node answers linearizable reads from what it happens to have applied.
 
     Mechanism: a local read is labeled as a linearizable one.
-    Needs: nothing; a partition or a lagging follower makes it frequent.
+    Needs: nothing, but a partition or a lagging follower makes stale reads frequent.
     Revealed by: stale reads.
     """
 
@@ -103,8 +103,8 @@ class SaysNotExecuted(Rules):
 
     Mechanism: an outcome that nobody knows is reported as a definite failure.
     Seen: the original implementation, and NebulaGraph pull request 3880.
-    Needs: a leader that is deposed with requests under way that are committed after all.
-    Revealed by: writes that were refused and can be read.
+    Needs: a leader that is deposed while requests are pending, and a successor that commits them.
+    Revealed by: writes that were refused but can be read.
     """
 
     def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
@@ -160,8 +160,8 @@ class ReadsWhatIsApplied(Rules):
     """A new leader answers reads before it has applied all committed entries.
 
     Mechanism: it waits until an entry of its term is committed, as it must, but then reads at the
-        applied index instead of the commit index. For a moment that is below what the previous
-        leader acknowledged.
+        applied index instead of the commit index. For a moment, the applied index is below what the
+        previous leader acknowledged.
     Seen: TiKV pull request 9240; Redpanda pull request 10921.
     Needs: an election, and a read that arrives right after it.
     Revealed by: stale reads.
@@ -175,8 +175,8 @@ class ReadsWhatIsApplied(Rules):
 class ReadsOutliveLeadership(Rules):
     """A deposed leader resumes a read that it had begun, once it leads again.
 
-    Mechanism: the read noted the commit index when another leader was already active. That index is
-        used although the leader has changed twice since.
+    Mechanism: the read recorded the commit index when another leader was already active. The node
+        still uses that stale index after it is re-elected.
     Seen: etcd issue 20418.
     Needs: a leader that is paused or cut off while another is elected, and is elected again soon.
     Revealed by: stale reads.
@@ -203,8 +203,8 @@ class ForwardsAsNew(Rules):
 class LeaseAfterSleep(Rules):
     """The leader judges its lease by the time of its last tick.
 
-    Mechanism: a process that was paused answers a read before it looks at the clock. (Kleppmann
-        2016 describes the same for locks.)
+    Mechanism: after a pause, the process answers a read before it looks at the clock again.
+        (Kleppmann 2016 describes the same for locks.)
     Needs: reads by lease, a leader that is paused for longer than the lease, and a read that waits
         for it.
     Revealed by: stale reads.

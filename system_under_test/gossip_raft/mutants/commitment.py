@@ -89,7 +89,7 @@ class BelievesAnyCommitPoint(Rules):
 
     Mechanism: only the index is compared, so a divergent tail counts as committed.
     Seen: MongoDB SERVER-27123.
-    Needs: a deposed leader with a tail of its own that hears gossip before it has rolled back.
+    Needs: a deposed leader that hears gossip before it has rolled back its divergent tail.
     Revealed by: state-machine safety; the node stops, since it would have to truncate below its
         commit index.
     """
@@ -106,7 +106,7 @@ class CommitsUncompared(Rules):
         before the two logs were compared, and lies within that tail, which therefore counts as
         committed.
     Seen: rabbitmq/ra pull request 508.
-    Needs: a deposed leader with a tail of its own that hears gossip before it has rolled back.
+    Needs: a deposed leader that hears gossip before it has rolled back its divergent tail.
     Revealed by: state-machine safety; the node stops, since it would have to truncate below its
         commit index.
     """
@@ -118,7 +118,8 @@ class CommitsUncompared(Rules):
 class CommitsWholeBatches(Rules):
     """The leader counts a follower that holds part of a batch as if it held the whole batch.
 
-    Mechanism: a batch has one identity, and the count cannot see that a part of it is missing.
+    Mechanism: all entries of a batch share one identifier, so the leader cannot see that some are
+        missing.
     Seen: the original implementation.
     Needs: batches that arrive in parts.
     Revealed by: a commit that no majority holds; leader completeness.
@@ -137,7 +138,7 @@ class CountsByIndex(Rules):
     """The leader counts positions by their index alone.
 
     Mechanism: a tail of another term counts as much as the leader's own entries.
-    Seen: model checking, and walks over a gossip model.
+    Seen: model checking, and random walks over a gossip model.
     Needs: a node with a long tail that was never committed, and a change of leaders.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -157,7 +158,8 @@ class CountsByIndex(Rules):
 class CommitsBeyondLog(Rules):
     """The follower adopts its source's commit index even beyond its own last entry.
 
-    Mechanism: the minimum of Raft's Figure 2 (AppendEntries, rule 5) is missing.
+    Mechanism: the commit index is not capped at the last entry (Raft, Figure 2, AppendEntries
+        rule 5).
     Needs: a follower that gets its entries in small batches.
     Revealed by: the node stops, because its commit index is not in its log.
     """

@@ -1,4 +1,4 @@
-"""Planted bugs in what survives a crash: wrong storage around the real one.
+"""Planted bugs in what survives a crash: faulty wrappers around the real storage.
 
 Each acts between the host and its disk, so it works on real files and on simulated ones.
 """
@@ -18,7 +18,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class _Around:
-    """Storage that passes everything on to the real one."""
+    """A wrapper that passes every call on to the real storage."""
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
@@ -76,7 +76,7 @@ class NothingOnDisk(_Around):
     Mechanism: nothing is ever written.
     Seen: the original implementation.
     Needs: a node that is killed and restarted.
-    Revealed by: a log shorter than was durable; lost writes.
+    Revealed by: a log that lost durable entries; lost writes.
     """
 
     def load(self) -> DurableState:
@@ -92,7 +92,7 @@ class ReportsBeforeSync(_InOrder):
 
     Mechanism: it starts the write and does not wait for the end.
     Needs: a crash during a sync.
-    Revealed by: a log shorter than was durable; leader completeness.
+    Revealed by: a log that lost durable entries; leader completeness.
     """
 
     def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
@@ -123,10 +123,11 @@ class SkipsSync(_Around):
     """The node acknowledges writes without a sync, so the last few are in memory only.
 
     Mechanism: the operating system usually flushes such writes later, so only a power loss shows
-        the bug. This mutant buffers them itself and flushes at every eighth, so a crash is enough.
+        the bug. This mutant buffers them itself and flushes at every eighth write, so a crash is
+        enough.
     Seen: RobustMQ pull request 2039.
     Needs: a crash.
-    Revealed by: a log shorter than was durable; lost writes.
+    Revealed by: a log that lost durable entries; lost writes.
     """
 
     WAITING_MAX = 8
@@ -155,7 +156,7 @@ class BelievesFailedSync(_Around):
     Mechanism: the sync is repeated and succeeds, because the kernel has forgotten the pages that it
         could not write (PostgreSQL, 2018; Rebello et al., ATC 2020).
     Needs: a disk error, then a crash.
-    Revealed by: a log shorter than was durable; lost writes.
+    Revealed by: a log that lost durable entries; lost writes.
     """
 
     def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
@@ -250,8 +251,8 @@ class VotesInTwoSteps(_Around):
 
     Mechanism: a crash between them leaves the new term with the candidate of the old one. When that
         candidate asks again, the node mistakes it for a repetition of a vote that it has given, and
-        grants it without a look at the log. Granting a repetition unchecked and writing in two
-        steps are each harmless: the bug is their combination.
+        grants it without a look at the log. Neither the unchecked repetition nor the two steps do
+        harm alone; the bug is their combination.
     Seen: hashicorp/raft issue 661.
     Needs: a crash between two writes, and a candidate that campaigns twice.
     Revealed by: leader completeness; lost writes.
@@ -297,10 +298,10 @@ class DeletesTheUnnamed(ForgetsTheWipe):
 
     Mechanism: damaged metadata is taken for empty metadata, which refers to no data, so all data
         looks orphaned. The node continues with an empty log, and takes part in decisions as before;
-        so damage to a minority of the disks loses what all have acknowledged.
+        so damage to a minority of the disks loses writes that all nodes have acknowledged.
     Seen: NATS issues 7556, found by Jepsen, and 4410.
     Needs: a damaged record and a restart.
-    Revealed by: a log shorter than was durable; leader completeness; lost writes.
+    Revealed by: a log that lost durable entries; leader completeness; lost writes.
     """
 
     def load(self) -> DurableState:
@@ -318,7 +319,7 @@ class CutsAtDamage(ForgetsTheWipe):
         instead, the node does not notice the loss.
     Seen: Camunda issue 6098.
     Needs: a damaged record and a restart.
-    Revealed by: a log shorter than was durable; leader completeness.
+    Revealed by: a log that lost durable entries; leader completeness.
     """
 
     def load(self) -> DurableState:

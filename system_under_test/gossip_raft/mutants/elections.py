@@ -80,7 +80,7 @@ class VotesTwice(Rules):
     """The node votes for every candidate of its term.
 
     Mechanism: it ignores that it has already voted, even for itself.
-    Seen: the original implementation: a candidate did not record its own.
+    Seen: the original implementation: a candidate did not record its own vote.
     Needs: two candidates in one term.
     Revealed by: two votes, and two leaders, in one term.
     """
@@ -134,8 +134,8 @@ class HeartbeatSkipsRole(Rules):
     """The leader takes the higher term of a heartbeat, and goes on leading in that term.
 
     Mechanism: heartbeats are answered outside the main loop, so that a slow disk delays no answer.
-        There the term changes under a request that the main loop is handling, and the entry is
-        written with the term of another leader.
+        The heartbeat handler changes the term while the main loop is handling a request, so that
+        request's entry is written with the term of another leader.
     Seen: hashicorp/raft issue 695, found by Antithesis.
     Needs: a leader that was cut off, and a heartbeat of its successor before anything else.
     Revealed by: two entries with one term and one index; commits of a node that was not elected in
@@ -150,9 +150,9 @@ class IgnoresTermsOfAnswers(Rules):
     """The leader ignores the terms of answers.
 
     Mechanism: a deposed leader mistakes the answers to its heartbeats for the agreement of its
-        followers, although these are in a later term by now.
+        followers, although they are in a later term by now.
     Seen: the original implementation.
-    Needs: a deposed leader whose requests are answered, while those of others do not reach it.
+    Needs: a deposed leader that gets answers to its own requests, but no requests from other nodes.
     Revealed by: stale reads.
     """
 
@@ -183,7 +183,7 @@ class WaitsForAll(Rules):
     """The candidate wins only if every node votes for it.
 
     Mechanism: it waits for all votes where a majority would do.
-    Seen: the original implementation, also at its start.
+    Seen: the original implementation, also at cluster startup.
     Needs: one node that is down.
     Revealed by: no leader.
     """
@@ -222,7 +222,7 @@ class QuorumOffByOne(Rules):
 
 
 class BelievesOldNews(Rules):
-    """The node mistakes an old gossip record, told again, for a sign of life.
+    """The node mistakes a repeated old gossip record for a sign of life.
 
     Mechanism: every mention of the leader postpones the election, not only a newer record, so nodes
         that gossip about a dead leader keep each other waiting.

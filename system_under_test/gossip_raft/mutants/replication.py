@@ -29,8 +29,8 @@ class MergesByField(Rules):
     Mechanism: the result states a position that never existed: the term of the new record with the
         index of the old one.
     Needs: a node that rolls back a long tail and pulls little of the new one.
-    Revealed by: leader completeness; a committed entry lost. Random walks over a model missed it, a
-        directed schedule shows it.
+    Revealed by: leader completeness; a committed entry lost. Random walks over a model missed it,
+        but a directed schedule shows it.
     """
 
     def merge_records(self, old: GossipRecord, new: GossipRecord) -> GossipRecord:
@@ -74,8 +74,8 @@ class LeaderRollsBack(TruncatesOnMismatch):
 class IgnoresIncarnation(Rules):
     """The node treats the record with the greater counter as the newer one, even across lives.
 
-    Mechanism: a node that lost its disk counts from the beginning, so what it said in its former
-        life stays in the map and counts.
+    Mechanism: a node that lost its disk restarts its counter, so its record from before the loss
+        stays in the map and still counts towards commits.
     Needs: a wiped disk.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -115,7 +115,7 @@ class NeverRollsBack(Rules):
 class TakesLastTwice(Rules):
     """The follower appends the last entry of every batch twice.
 
-    Mechanism: the slice of entries that is pulled includes its end.
+    Mechanism: the slice of entries that is pulled wrongly includes its end index.
     Seen: the original implementation.
     Needs: nothing.
     Revealed by: log matching; a write executed twice.
@@ -181,8 +181,8 @@ class TrustsOldMatch(Rules):
 
     Mechanism: a deposed leader still holds a follower's pull, and wakes when there are more
         entries. It does not compare the logs again, and sends the new leader's entries and commit
-        point as if they continued what it gave out as a leader. (In Raft it sends them in its old
-        term, so that the follower believes that it leads.)
+        point as if they followed the entries that it had sent as leader. (In Raft it sends them in
+        its old term, so that the follower believes that it leads.)
     Seen: hashicorp/raft.
     Needs: five nodes; a leader that is deposed and catches up with its successor, while a follower
         that knows nothing of that waits for it.
@@ -200,10 +200,10 @@ class TrustsOldMatch(Rules):
 class TakesNothingForMatch(Rules):
     """The source skips the log comparison if it has no entry at the puller's last index.
 
-    Mechanism: the entry before those asked for cannot be read, and "no entry" stands for the
-        beginning of the log, where there is nothing to compare. In openraft an error of the disk
-        was the cause. Our nodes read their logs from memory, so here the cause is a puller whose
-        log is longer than the source's: its tail counts as a part of the source's log.
+    Mechanism: the source cannot read the entry before the requested ones, and mistakes "no entry"
+        for the beginning of the log, where there is nothing to compare. In openraft an error of the
+        disk was the cause. Our nodes read their logs from memory, so here the cause is a puller
+        whose log is longer than the source's: its tail counts as a part of the source's log.
     Seen: openraft issue 1795.
     Needs: a deposed leader with a longer tail.
     Revealed by: the commit rule; state-machine safety.

@@ -18,7 +18,7 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 class LabelsOneAhead(Rules):
     """The node labels a snapshot with the index after the last entry in it.
 
-    Mechanism: the last applied index is taken for the next one to apply.
+    Mechanism: the last applied index is confused with the next index to apply.
     Needs: compaction while the next entry is in the log, then a restart or a follower far behind.
     Revealed by: a snapshot that is not the replayed log; an entry that one node never applied.
     """
@@ -124,8 +124,8 @@ class KeepsConflictingLog(Rules):
 class KeepsUncommittedMembership(Rules):
     """The node installs a snapshot and keeps the membership of an entry that was never committed.
 
-    Mechanism: that entry has a higher index than the one that named the snapshot's membership, and
-        so passes for newer, although the snapshot covers its place and the entry is gone.
+    Mechanism: the uncommitted entry has a higher index than the entry that set the snapshot's
+        membership, so it looks newer, although the snapshot has replaced it.
     Seen: openraft issue 1808.
     Needs: a leader that is cut off with a membership change of its own, and compaction.
     Revealed by: nodes that disagree on who is counted; two quorums without a common node.

@@ -14,8 +14,8 @@ from hearsay.system_under_test.names import MS, Nanos
 class AppliesByClock(Rules):
     """The node's clock decides the order in which it executes the operations of a request.
 
-    Mechanism: something that is not in the log influences the state machine (Schneider 1990). The
-        order of a hash table would do as well.
+    Mechanism: something that is not in the log influences the state machine (Schneider 1990).
+        Iterating over a hash table would have the same effect.
     Needs: requests of several commands, or transactions.
     Revealed by: the same entry with different results; states that differ.
     """
@@ -64,7 +64,7 @@ class SkipsWhileStopping(Rules):
         either handed over or dropped, by chance (here, those with an even index are dropped). The
         state has a gap, and whatever is saved of it keeps the gap.
     Seen: hashicorp/raft.
-    Needs: a node that is asked to end under load, and a snapshot that it takes last.
+    Needs: a node that is asked to end under load, and takes a snapshot just before it ends.
     Revealed by: a snapshot that is not the replayed log; results that differ between nodes.
     """
 
@@ -80,7 +80,7 @@ class ReadsSkewed(Rules):
 
     Mechanism: each read takes a snapshot of its own; here, the list without its newest element.
     Seen: TiDB 2.1.7: Jepsen 2019.
-    Needs: transactions that read two lists which another one changes together.
+    Needs: transactions that read two lists while another transaction changes both.
     Revealed by: read skew (G-single).
     """
 
@@ -90,7 +90,7 @@ class ReadsSkewed(Rules):
 
 
 class ReadsBeforeConcurrent(Rules):
-    """A transaction that writes reads the state from before the previous transaction's write.
+    """A writing transaction sees the state from before the previous transaction's write.
 
     Mechanism: this is a read-committed executor: nothing that a transaction read is locked, or
         validated when it writes.

@@ -16,8 +16,8 @@ class AsksBeforeSync(Rules):
 
     Mechanism: requests for votes leave before the write that they rest on. After a crash the
         candidate asks in the same term again, now without that entry, and counts a late vote that
-        was given for the longer log: votes are told apart by their term alone, which is safe only
-        while no term can come twice.
+        was given for the longer log. Votes are identified by their term alone, which is safe only
+        if a candidate never reuses a term.
     Seen: etcd/raft issue 551.
     Needs: a candidate that crashes after it has asked, and a late answer.
     Revealed by: a position that is reported before it is on disk; a leader that lacks what is
@@ -35,10 +35,10 @@ class AsksBeforeSync(Rules):
 class TakesAdoptionForVote(Rules):
     """The node votes for a candidate as soon as it adopts the candidate's term.
 
-    Mechanism: term and vote are one value, and whoever sees a higher one adopts it before it
-        compares the logs. Its answer shows the candidate's own value, which passes for a vote. The
-        pre-vote still compares the logs, so this matters only if the voter gets new entries between
-        the pre-vote and the vote.
+    Mechanism: term and vote are one value, and a node that sees a higher value adopts it before
+        comparing the logs. Its answer then contains the candidate's own value, which the candidate
+        counts as a vote. The pre-vote still compares the logs, so this matters only if the voter
+        gets new entries between the pre-vote and the vote.
     Seen: openraft pull request 1220, databend pull request 16175.
     Needs: a contested election, while the previous leader still commits.
     Revealed by: leader completeness; lost writes.
@@ -59,12 +59,12 @@ class TakesAdoptionForVote(Rules):
 class ForgetsVoteForLeader(Rules):
     """The node forgets whom it voted for as soon as it knows the leader.
 
-    Mechanism: the vote is taken for a part of the election, which is over when somebody leads. A
-        request of the same term that comes late gets a second vote.
+    Mechanism: the vote is treated as election state, and cleared once there is a leader. A request
+        of the same term that comes late gets a second vote.
     Seen: Camunda issue 5356.
     Needs: two candidates in one term, and a request that arrives after the election.
-    Revealed by: two votes in one term. Two leaders follow in Camunda, not here: the second vote
-        brings along the news that somebody leads.
+    Revealed by: two votes in one term. In Camunda that led to two leaders. Here it does not,
+        because the second vote carries gossip that there is a leader already.
     """
 
     def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
@@ -79,7 +79,7 @@ class RefusesFormerLeader(Rules):
         still hear the former leader, so they do not campaign. When it campaigns itself, they refuse
         because they believe that they have a leader.
     Seen: hashicorp/raft pull request 605: two of three nodes ran, and nobody could lead.
-    Needs: a leader that steps down, since it does not hear the others, while they hear it.
+    Needs: a leader that can send but not receive, and therefore steps down.
     Revealed by: no leader.
     """
 

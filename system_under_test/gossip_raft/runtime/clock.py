@@ -100,7 +100,7 @@ class FaultyClock(MonotonicClock):
             self._flip_later(condition)
 
     def lift(self, condition: ClockCondition) -> None:
-        """Undo one ``impose`` with the same condition. Do nothing if it does not hold."""
+        """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
         self._wrong.lift(condition, super().now())
         self._changed()
 

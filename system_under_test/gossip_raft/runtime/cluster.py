@@ -133,7 +133,7 @@ class NodeProcess:
         self._hindered: dict[MachineCondition, int | None] = {}
         """The number of file operations slowed or failed before each condition began.
 
-        The number is ``None`` if the node was paused and could not tell.
+        The number is ``None`` if the node was paused and could not report it.
         """
         self._is_to_end = False
         self._started: Started | None = None
@@ -174,7 +174,7 @@ class NodeProcess:
         return await self._process.terminate()
 
     async def impose(self, condition: MachineCondition) -> Evidence:
-        """Make ``condition`` hold until it is lifted, even if the node is started again meanwhile.
+        """Impose ``condition`` until it is lifted, even if the node is restarted meanwhile.
 
         For a clock condition, return how far the clock is now off. Return empty evidence for other
         conditions, and if the node is paused or is not running.
@@ -187,7 +187,7 @@ class NodeProcess:
         return Evidence(f"its clock is off by {told['clock_off_ns'] / 1e6:+,.0f} ms", effect=True)
 
     async def lift(self, condition: MachineCondition) -> Evidence:
-        """Undo one ``impose`` with the same condition. Do nothing if it does not hold.
+        """Undo one ``impose`` with the same condition. Do nothing if it is not active.
 
         For conditions of disks, return whether they slowed or failed any operation on the node's
         files.
@@ -250,9 +250,9 @@ class NodeProcess:
         return not self.running
 
     async def _suffer(self, command: Command) -> dict[str, Any]:
-        """Send ``command`` to the node if it is running; return its answer, or else ``{}``.
+        """Send ``command`` to the node if it is running; return its answer, or ``{}`` if it is not.
 
-        The node may end because of the command, or have been about to end.
+        The node may end without answering, because of this command or an earlier fault.
         """
         if not self.running:
             await self._process.ended()  # Report its death, if due, before ``may_end`` changes.
@@ -264,7 +264,7 @@ class NodeProcess:
 
     @property
     def _may_end(self) -> bool:
-        """Return whether the node's end is expected because of the faults it suffers."""
+        """Return whether the node's end is expected because of the faults injected into it."""
         ending = any(isinstance(one, ReadOnly | FailingSync) for one in self._conditions)
         return ending or self._is_to_end
 
@@ -297,7 +297,7 @@ class ClusterProcesses:
         self.nodes: Final = {spec.id: NodeProcess(cluster, spec, on_death) for spec in specs}
 
     async def start_all(self, *, rebuild: bool = False) -> dict[NodeId, Started]:
-        """Start all nodes at once; ``rebuild`` lets them start with lost or damaged data.
+        """Start all nodes in parallel; ``rebuild`` lets them start with lost or damaged data.
 
         Raises:
             ProcessFailed: One of them did not start; then none is left running.

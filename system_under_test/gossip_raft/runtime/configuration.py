@@ -166,7 +166,7 @@ def host_of(address: str) -> str:
 def is_allowed(address: str, *, has_tls: bool) -> bool:
     """Return whether a cluster may use ``address``.
 
-    Without TLS it must stay on this machine, because it answers anybody who can connect.
+    Without TLS only loopback is allowed, because nodes then answer anybody who can connect.
     """
     return address.startswith(f"{LOOPBACK}:") or (has_tls and bool(_ADDRESS.fullmatch(address)))
 
@@ -348,7 +348,7 @@ def _topology(section: _Object) -> dict[str, int | str]:
 
 
 def _require_reachable(file: Path, parts: Mapping[str, str]) -> None:
-    """Refuse an address of a node or the gateway at which the other parts cannot reach it."""
+    """Refuse loopback and 0.0.0.0 as addresses if the cluster spans several machines."""
     hosts = {place: host_of(address) for place, address in parts.items()}
     is_spread = any(host != LOOPBACK for host in hosts.values())
     for place, host in hosts.items():

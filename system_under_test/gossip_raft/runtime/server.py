@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import Observation
 
 HAND_OVER_MAX_S: Final = 3.0
-"""The seconds that a node that is asked to stop may take to hand over leadership and finish.
+"""The seconds that a stopping node may take to hand over leadership and finish its work.
 
 It is less than the time after which ``ChildProcess.terminate`` kills it.
 """
@@ -73,7 +73,7 @@ class NodeServer:
         """Prepare the node without starting it.
 
         Raises:
-            ConfigurationError: ``node``, the timing or a certificate does not fit.
+            ConfigurationError: ``node`` is unknown, or the timing or a certificate is invalid.
             StorageError: The trace cannot be opened.
         """
         config = configuration.node_config(node)

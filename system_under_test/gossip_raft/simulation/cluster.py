@@ -50,14 +50,14 @@ FINISH_MAX_NS: Final = 3_000 * MS
 """The time, in nanoseconds, that a node that is asked to end may take to finish its work."""
 LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
-"""A node crashes right after a start with probability ``rare`` times this factor.
+"""The probability that a node crashes right after a start is ``rare`` times this factor.
 
 The factor makes up for starts being much less frequent than messages.
 """
 Trace = list[tuple[Nanos, TraceEvent]]
 """The events of one node over all its lives, in its own order, with the world's time."""
 STREAM = Callable[[str], random.Random]
-"""A function that returns the random stream of a name, independent of all others."""
+"""A function that returns an independent random stream for each name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,15 +65,15 @@ class ClockOptions:
     """The speed of simulated clocks.
 
     Attributes:
-        drift_max_ppm: The most millionths that a clock gains or loses.
-        drift_min_ppm: The fewest millionths that every clock gains or loses.
+        drift_max_ppm: The largest drift of a clock, fast or slow, in parts per million.
+        drift_min_ppm: The smallest drift of a clock, fast or slow, in parts per million.
     """
 
     drift_max_ppm: int = 0
     drift_min_ppm: int = 0
 
     def draw_ppm(self, rng: random.Random) -> int:
-        """Draw how many millionths a clock gains, or loses if the number is negative."""
+        """Draw a clock's drift in parts per million; a negative drift makes it slow."""
         if not self.drift_min_ppm:
             return rng.randint(-self.drift_max_ppm, self.drift_max_ppm)
         return rng.choice((-1, 1)) * rng.randint(self.drift_min_ppm, self.drift_max_ppm)
@@ -99,9 +99,9 @@ class WorldOptions:
 
 
 class SimulatedCluster:
-    """A cluster that can suffer every fault in ``control``. Its coroutines never suspend.
+    """A cluster that supports every fault in ``control``. Its coroutines never suspend.
 
-    ``on_death`` is called with (node, status, last lines) for every end that nobody asked for.
+    ``on_death`` is called with (node, status, last lines) for each node that ends unexpectedly.
     """
 
     def __init__(

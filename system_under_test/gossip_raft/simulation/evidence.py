@@ -44,7 +44,7 @@ _SAID: Final = (
 def evidence_of(
     condition: Condition, before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[str]]
 ) -> Evidence:
-    """Return what happened on links while ``condition`` held, and whether it had any effect."""
+    """Return what happened on links while ``condition`` was active, and if it had an effect."""
     did = [after[link] - before[link] for link in after]
     met = any(since[name] for since in did for name in _proofs(condition))
     return Evidence(summary(before, after), effect=True) if met else UNMET

@@ -29,8 +29,9 @@ class Life:
     The life is the clock, network, storage and recorder of the node's ``Host``.
 
     1. Once it is no longer ``alive``, nothing it does has any effect, and nothing reaches it.
-    2. While it is paused everything that arrives waits. When it resumes all of that comes at once,
-       in random order: a real process may read its connections and timers in any order, too.
+    2. While it is paused everything that arrives waits. When it resumes all of that is delivered
+       together, in random order: a real process may read its connections and timers in any order,
+       too.
     3. It may be set to end between two effects, as a real process may.
     """
 

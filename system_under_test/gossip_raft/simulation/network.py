@@ -126,7 +126,7 @@ class SimulatedNetwork:
 
         ``to_node`` returns the function that delivers to a node, and ``to_clients`` delivers to
         clients. ``bounce`` notifies the sender of a request that was visibly rejected. ``rare`` is
-        the probability that a message suffers a long delay or starts a burst of losses
+        the probability that a message gets a long delay or starts a burst of losses
         (``_send_strangely``).
         """
         self._usual = 1.0 - rare
@@ -255,7 +255,7 @@ class SimulatedNetwork:
         fate = fate_of_request(impairment.meddled, method, self._random)
         waiting = list(impairment.waiting)
         if fate != UNHARMED:
-            assert fate.how is not None, "only meddling is asked here"
+            assert fate.how is not None, "only Meddled conditions can cause this fate"
             route.did[fate.how.value] += fate.how is not Meddling.DROP_REPLY
         if fate.status:
             self._scheduler.at(now + 2 * route.base, self._fail, message)

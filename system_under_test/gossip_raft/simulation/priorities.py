@@ -3,8 +3,8 @@
 Probabilistic concurrency testing (Burckhardt, Kothari, Musuvathi & Nagarakatte, ASPLOS 2010) always
 runs the thread with the highest priority that can run. Priorities are random, and at d - 1 random
 points the running thread's priority falls below all others. A bug that needs only d ordering
-constraints is then found with a probability that can be stated. Ozkan et al. (OOPSLA 2018) do this
-to chains of messages.
+constraints is then found with a known minimum probability. Ozkan et al. (OOPSLA 2018) do this to
+chains of messages.
 
 Here nothing may wait forever, since nodes watch clocks. Instead, the lower a message's priority,
 the longer it is delayed. So the guarantee does not carry over, but the bias does: a few senders are

@@ -113,12 +113,12 @@ class Impairment:
 
     Attributes:
         slow: Further delays, each of which is drawn again for every message.
-        bytes_per_s, free_at: The bandwidth, 0 if unlimited; when the link has sent all it was
-            given.
+        bytes_per_s, free_at: The bandwidth (0 if unlimited), and the time at which the link will
+            have sent everything queued.
         refuses: True if all requests are refused.
         connections_max, admitted: The number of senders that may be connected, and those that are.
         deserted: The senders whose requests are lost, as their connections are half-open.
-        slow_close_ns: The extra time until the end of a connection is heard.
+        slow_close_ns: The extra time until a peer learns that a connection was closed.
         meddled: The conditions that hit single calls.
         waiting: Requests that wait to be overtaken.
     """

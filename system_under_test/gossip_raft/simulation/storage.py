@@ -34,7 +34,7 @@ from hearsay.system_under_test.names import MS, NodeId
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""
 REBUILT: Final = 1_000_000
-"""The growth of the incarnation when a disk is lost: no node starts that often."""
+"""The amount added to the incarnation after a lost disk; no node restarts that many times."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,8 +62,9 @@ class SimulatedDisk:
 
     1. A write is durable when its sync completes, and not before.
     2. ``core.log.durable_log`` decides what a node finds when it starts, as for a live node.
-    3. A write or sync that fails raises ``SyncFailed`` immediately, and nobody can know what it
-       left: all of it, or a hole, which looks like a torn tail until something is written after it.
+    3. A write or sync that fails raises ``SyncFailed`` immediately, and nobody can know what
+       reached the disk: the whole write, or a hole. A hole looks like a torn tail until something
+       is written after it.
     """
 
     def __init__(
@@ -98,8 +99,8 @@ class SimulatedDisk:
     def open(self) -> str:
         """Prepare the disk for a new life, and return what was wrong with it, or "".
 
-        A torn tail is cut off. After any other damage the disk starts over, with the state of a
-        node that knows that it lost its disk.
+        A torn tail is cut off. After any other damage the disk starts over, in the state for
+        recovery from a lost disk.
         """
         assert self._writing is None, "the previous life has not ended"
         problem = "the last record was incomplete" if self._is_torn else ""

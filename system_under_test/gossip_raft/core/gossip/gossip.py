@@ -1,4 +1,4 @@
-"""The gossip map: the latest record of every node that has reached this one (PROTOCOL D8)."""
+"""The gossip map: the latest record that this node has received about each node (PROTOCOL D8)."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ class Gossip:
     """The part of a node that keeps the gossip map and sends heartbeats.
 
     1. Records of other nodes are replaced as a whole and never edited.
-    2. There is news of a node when it sends us a message, or when a number grows that only the node
-       itself raises: the counter of its record, or the beat that belongs to the record that we
-       have. The time of news is read from our own clock; no clock reading crosses a link.
+    2. We have *news* of a node when it sends us a message, or when one of two numbers grows that
+       only that node raises: its record's counter, or the heartbeat count (*beat*) that comes with
+       the digest of that record. The time of news is read from our own clock; no clock reading
+       crosses a link.
     3. Only records that the target is not known to have are sent; digests reveal what it lacks.
     """
 
@@ -214,7 +215,7 @@ class Gossip:
     def _next_in_turn(self) -> tuple[NodeId, ...]:
         """Return the next ``fanout`` peers, in a random order that visits all before repeating.
 
-        So every peer is met in bounded time (SWIM, 4.3).
+        So every peer gets a heartbeat within a bounded time (SWIM, 4.3).
         """
         state = self._state
         fanout = state.config.fanout

@@ -1,4 +1,4 @@
-"""Track which gossip records each peer has, so that only the others are sent (PROTOCOL D9)."""
+"""Track which gossip records each peer has, to send it only those it lacks (PROTOCOL D9)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class SharedMap:
     """The records that each peer is known to have.
 
     1. A peer is known to have a record if it sent it, reported its digest, or answered the request
-       that brought it. That something was sent to the peer proves nothing.
+       that brought it. Merely sending a record proves nothing.
     2. Mistakes cost only bytes or time: digests are sent repeatedly, and any record that a peer
        then turns out to lack is sent.
     """
@@ -36,7 +36,7 @@ class SharedMap:
         """The records that each peer is known to have."""
         self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
         self._told: dict[NodeId, dict[NodeId, Digest]] = {}
-        """The digest of the map of each peer whose heartbeat we have not yet answered."""
+        """The digests that each peer sent in a heartbeat that we have not yet answered."""
 
     def forget(self, peer: NodeId) -> None:
         """Forget ``peer``: it restarted with an empty map, or is no longer a member."""

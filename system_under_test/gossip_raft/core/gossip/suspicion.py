@@ -23,7 +23,7 @@ class Suspicion:
         self._news: dict[NodeId, Nanos] = dict.fromkeys(state.peers, state.now)
         self._probed: dict[NodeId, Nanos] = {}
         self._asked: dict[NodeId, dict[NodeId, Nanos]] = {}
-        """The askers, and the times of asking, for each node that we were asked to probe."""
+        """The pending probe requests: for each node to probe, who asked us, and when."""
         self.unreachable: tuple[NodeId, ...] = ()
 
     @property

@@ -23,8 +23,8 @@ class Elections:
     2. A vote counts once per node, and our own only when it is durable.
     3. A node that promised the leader not to elect another (PROTOCOL rule 9) keeps that promise, by
        its votes and by not campaigning itself.
-    4. Two things postpone an election: news that the leader itself wrote, and our vote for another
-       node. A request alone does not.
+    4. Two things postpone an election: new gossip written by the leader itself, and granting our
+       vote to another node. A vote request that we refuse does not.
     """
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
@@ -42,7 +42,7 @@ class Elections:
         state.when_leadership_ends.append(self._postpone)
 
     def tick(self) -> None:
-        """Start an election when the timeout is over, if we may and need not pull first."""
+        """Start an election on timeout, unless we may not campaign or must catch up first."""
         state = self._state
         if state.leads or state.now < self.wake_at:
             return

@@ -38,8 +38,8 @@ class Lease:
     def give_up(self) -> None:
         """Give up the lease for the rest of the term.
 
-        This must come before another node is asked to campaign on our behalf: such a candidate
-        releases the voters from their promise, and its requests may arrive at any later time.
+        Call this before another node is asked to campaign on our behalf: such a candidate releases
+        the voters from their promise, and its requests may arrive at any later time.
         """
         self._given_up = True
 

@@ -65,7 +65,7 @@ class LeadershipTransfer:
         state.hands_over = True
 
     def proceed(self) -> None:
-        """Ask the target to lead as soon as it is ready; answer the client as soon as it leads."""
+        """Ask the target to campaign once it is ready; answer the client once the target leads."""
         state, handover = self._state, self.handover
         if handover is None:
             return

@@ -1,14 +1,14 @@
 """Decide what a node may trust in the log on its disk (PROTOCOL rule 12).
 
-A log is a sequence of records, some of which may be damaged. The reader decides how records are
-stored, and how damage shows. At most the last write can be unfinished, therefore:
+A log is a sequence of records, some of which may be damaged. The caller reads the records from its
+own format and detects which are damaged. At most the last write can be unfinished, therefore:
 
 1. A damaged record with no sound record after it is a torn tail: it was never reported durable, and
    is cut off.
 2. A damaged record with a sound one anywhere after it had been durable: ``DamagedLog``.
-3. Damage to the very last record looks exactly like 1 and is cut off, too.
-4. A log that was rewritten to drop the entries that a snapshot replaces was durable up to its seal
-   before it was put in place: damage before the seal is ``DamagedLog``.
+3. Damage to the very last record looks exactly like case 1 and is cut off, too.
+4. Compaction rewrites the log and ends it with a ``Sealed`` record. The new log is synced before it
+   replaces the old one, so damage before that record is ``DamagedLog``.
 """
 
 from __future__ import annotations
@@ -120,7 +120,7 @@ def anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> tu
 
 
 def disk_lost(incarnation: Incarnation) -> DurableState:
-    """Return the initial state of a node that knows that it lost its disk.
+    """Return the initial state of a node that has noticed the loss of its disk.
 
     ``incarnation`` must be at least as high as all the node's earlier incarnations.
     """

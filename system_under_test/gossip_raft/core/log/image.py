@@ -50,7 +50,7 @@ class SessionAnswer:
 class Image:
     """The state of a state machine.
 
-    ``raw`` has the applied raw entries that are kept, with their raw commands alone; ``compacted``
+    ``raw`` has the applied raw entries that are kept, reduced to their raw commands; ``compacted``
     counts those that are not kept any more.
     """
 

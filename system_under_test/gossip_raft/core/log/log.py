@@ -111,7 +111,7 @@ class Log:
     def holds(self, position: Position) -> bool:
         """Return whether this log has exactly that entry, and so all entries before it.
 
-        The answer for compacted entries is no, because the log cannot tell.
+        Return ``False`` for a compacted entry, because the log can no longer check it.
         """
         return self.found_at(position.index) == position
 

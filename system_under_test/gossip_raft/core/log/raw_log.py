@@ -53,7 +53,7 @@ class RawLog:
         entries: Iterable[Entry] = (),
         compacted: Compacted = NOTHING_COMPACTED,
     ) -> None:
-        """Begin with ``entries``, which hold only raw commands and follow ``compacted``."""
+        """Begin with ``entries``, which hold only raw commands and come after ``compacted``."""
         self._window = window
         self._entries = deque(entries)
         self._commands = sum(len(entry.commands) for entry in self._entries)

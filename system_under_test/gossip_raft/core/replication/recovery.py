@@ -1,11 +1,11 @@
 """The recovery of a node that lost its disk (PROTOCOL rule 12 and D8.6).
 
-Such a node may have voted and reported positions, and has forgotten both, while old messages that
-say so may still be under way. It takes no part in decisions until these two conditions hold:
+Such a node has forgotten its votes and the log positions that it reported, but messages that carry
+them may still be under way. It takes no part in decisions until these two conditions hold:
 
 1. Every other member has shown that it knows our new incarnation. From then on no member counts a
-   gossip record of an earlier one, and we know the term of every candidate that could still win
-   with a vote that we forgot.
+   gossip record of an earlier incarnation, and we know the term of every candidate that could still
+   win with a vote that we forgot.
 2. After that, a leader of our term announced a commit point of its term, and our log has it on
    disk. So our log holds every entry that was committed with the help of forgotten positions.
 

@@ -46,8 +46,8 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Pull(NamedTuple):
     """A pull under way, which is given up at ``deadline``.
 
-    ``patience`` is how long to wait before it is repeated, if the source is known to have an
-    answer; ``None`` if the source may hold the answer back.
+    ``patience`` is how long to wait before repeating the pull, if the source is known to have new
+    entries. It is ``None`` if the source may hold the answer back.
     """
 
     source: NodeId
@@ -80,7 +80,7 @@ class Puller:
         self._gossip = gossip
         self._pull: Pull | None = None
         self._lost: Pull | None = None
-        """The earlier pull that the current one repeats; a late answer to it is still timed."""
+        """The earlier pull that the current one repeats; its late answer is still measured."""
         self._answer_times = RoundTrips()
         self._denied: dict[NodeId, tuple[Nanos, Nanos]] = {}
         self._report = False
@@ -377,7 +377,7 @@ class Puller:
         return is_there and self._state.now >= until
 
     def _overtaken(self, source: NodeId) -> bool:
-        """Return whether to leave ``source`` for the leader, or for a better place in a chain."""
+        """Return whether to switch from ``source`` to the leader or a better place in a chain."""
         leader, limits_chains = self._state.leader, self._limits_chains
         if leader is None or (leader == source and not limits_chains):
             return False
@@ -426,7 +426,8 @@ class HeldPull:
 class Source:
     """The source's end of replication: any node answers pulls from its log, whatever its role.
 
-    1. An answer is made when it leaves, so it never states what has been truncated since.
+    1. An answer is built just before it is sent, so it never contains entries that were truncated
+       while the pull waited.
     2. ``wake_at`` is when the next answer is due even if there is no news.
     """
 

@@ -1,14 +1,13 @@
 """Choose whom to pull from when the number of children, or the depth of chains, is limited.
 
 The choice rests on the gossip map, which is only a hint (PROTOCOL D3): a wrong choice costs time,
-but any source leaves the log sound. If all nodes choose at once from the same accurate map:
+but any source leaves the log sound. If all nodes choose simultaneously from the same accurate map:
 
 1. No cycle forms: a source is never behind its child, and at equal positions it is nearer to the
    leader.
 2. A node keeps its source if it can, so that the topology is stable. It leaves a working source
    only for the leader, or for one that is no deeper and has a much shorter round trip.
-3. The need for a source comes before the limits: a child too many is better than a node left
-   behind.
+3. A limit is exceeded if a node would otherwise have no source.
 """
 
 from __future__ import annotations
@@ -94,10 +93,10 @@ def choose_within_limits(
 ) -> NodeId:
     """Return the source for ``own``, whose log ends with ``last``; the leader is among ``usable``.
 
-    That is the leader if it has room. Otherwise it is the current source, if that place is within
-    the limits and no place as good is much nearer by ``distances``, the round-trip times. Otherwise
-    it is the best place there is: fewest steps from the leader, then nearest, then fewest children.
-    If there is none, it is the leader all the same.
+    That is the leader if it has room. Otherwise it is the current source, if that is within the
+    limits and no equally good source has a much shorter round trip (``distances``). Otherwise it is
+    the best source with room: fewest steps from the leader, then nearest, then fewest children. If
+    no node has room, it is the leader anyway.
     """
     leader, current = chains.leader, chains.sources.get(own)
     if chains.has_room(leader, own):

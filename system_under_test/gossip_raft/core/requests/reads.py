@@ -48,9 +48,10 @@ class WaitingRead:
 class Reads:
     """The part of a node that answers reads.
 
-    A linearizable read is answered only if, at some instant after it arrived, a majority took this
-    node for the leader of its term; so nobody else could have committed anything newer. Usually the
-    node asks that majority; a read with ``Consistency.LEASE`` may rely on the lease instead.
+    A linearizable read is answered only if, at some instant after it arrived, a majority regarded
+    this node as the leader of its term, so no other node could have committed anything newer.
+    Usually the node asks that majority; a read with ``Consistency.LEASE`` may rely on the lease
+    instead.
     """
 
     def __init__(self, state: NodeState, machine: StateMachine, gossip: Gossip) -> None:
@@ -60,7 +61,7 @@ class Reads:
         self._admission = Admission(state)
         self.lease = Lease(state, gossip)
         self.waiting: deque[WaitingRead] = deque()
-        """The reads that wait. While there are any, a leader has to ``proceed``."""
+        """The reads that wait. While there are any, the leader must call ``proceed``."""
         self._confirmed: dict[NodeId, RequestId] = {}
         self._round: RequestId | None = None
         state.when_leadership_ends.append(self._abandon)

@@ -102,8 +102,8 @@ def _line(event: TraceEvent, at: int) -> bytes:
 def _cut_unfinished_line(file: int) -> None:
     """Cut off everything after the last newline.
 
-    A node that was killed while it wrote leaves half a line, whose effect never became visible. The
-    next line would be appended to it.
+    A node that was killed while it wrote leaves half a line, whose effect never became visible.
+    Without this cut, the next line would be appended to that half.
     """
     end = os.fstat(file).st_size
     block = 65536

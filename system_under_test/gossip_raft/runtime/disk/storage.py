@@ -65,7 +65,7 @@ _APPEND: Final = os.O_RDWR | os.O_CREAT | os.O_APPEND
 
 
 IDENTITY: Final = "identity"
-"""Name of the file that exists from a node's first start on."""
+"""Name of the file that is created at a node's first start, to show that it has run."""
 
 
 class DataDirectory:
@@ -116,9 +116,9 @@ class FileStorage:
     4. Only a write that finds no room is undone and repeated, because nothing of it was synced.
        ``on_full`` is called on the event loop when the disk becomes full and when it no longer is.
        Meanwhile, the few remaining writes use the space freed by deleting the ballast file.
-    5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for a node that
-       knows that its disk was lost (PROTOCOL rule 12). The damaged log is kept beside the new one.
-       A sound directory is used as it is.
+    5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for recovery from
+       a lost disk (PROTOCOL rule 12). The damaged log is kept beside the new one. A sound directory
+       is used as it is.
     """
 
     def __init__(

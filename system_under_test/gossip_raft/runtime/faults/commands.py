@@ -1,4 +1,4 @@
-"""Commands that make a running node suffer faults; only the process that started it can send them.
+"""Commands that inject faults into a running node; only its parent process can send them.
 
 A node that is started with ``--faults`` reads them on its standard input, so no port or file exists
 that anybody else could use. Without ``--faults`` nothing is read. Each line is a
@@ -82,7 +82,7 @@ class NodeSideFaults:
     """A clock, files and failpoints that obey the commands from standard input."""
 
     def __init__(self, conditions: Iterable[MachineCondition]) -> None:
-        """Create the clock, files and failpoints; ``conditions`` hold from the beginning."""
+        """Create the clock, files and failpoints; ``conditions`` are active from the start."""
         self.clock: Final = FaultyClock()
         self.files: Final = FaultyFiles()
         self.failpoints: Final = Failpoints()

@@ -18,7 +18,7 @@ _WRITING: Final = os.O_WRONLY | os.O_RDWR
 
 
 class FaultyFiles(Files):
-    """File operations that suffer the conditions imposed on the disk.
+    """File operations that are subject to the conditions imposed on the disk.
 
     1. While the disk is full, only the space that is freed meanwhile can be used.
     2. When the power is lost, each open file loses what was written after the start of its last
@@ -26,7 +26,7 @@ class FaultyFiles(Files):
        order.
     3. A condition that is imposed or lifted affects every operation that begins afterwards.
 
-    It may be used from two threads at once, as storage does.
+    It may be used from two threads concurrently, as storage does.
     """
 
     def __init__(self) -> None:
@@ -48,7 +48,7 @@ class FaultyFiles(Files):
             self._conditions.append(condition)
 
     def lift(self, condition: DiskCondition) -> None:
-        """Undo one ``impose`` with the same condition. Do nothing if it does not hold."""
+        """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
         with self._lock:
             if condition in self._conditions:
                 self._conditions.remove(condition)

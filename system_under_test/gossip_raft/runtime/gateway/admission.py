@@ -1,4 +1,4 @@
-"""Limit how many HTTP requests a gateway handles at once, and how long slow clients may take."""
+"""Limit how many HTTP requests a gateway handles at a time, and how long slow clients may take."""
 
 from __future__ import annotations
 

@@ -4,11 +4,11 @@ Start it with ``python -m hearsay.system_under_test.gossip_raft.runtime.gateway.
 
 1. ``POST /put_all`` (a JSON list of objects) is answered with 200 only when all objects are
    committed, as one log entry.
-2. 503 means that the request was not executed and never will be; 504 that nobody knows.
+2. 503 means that the request was not executed and never will be; 504, that its outcome is unknown.
 3. A ``/put_all`` with an ``Idempotency-Key`` header may be repeated after any answer or none: it is
    executed once, and gets the original answer.
 4. If TLS is on, clients must show a certificate of the cluster.
-5. ``GET /kv/{key}`` is linearizable, or as ``?consistency=`` says (``lease``, ``local``); the
+5. ``GET /kv/{key}`` is linearizable unless ``?consistency=`` asks for ``lease`` or ``local``; the
    answer names its consistency. ``GET /log`` returns the objects that one node has applied and
    still keeps (PROTOCOL D11). The header ``Log-First`` says how many objects came before the first
    one returned. ``GET /log?from=N`` returns what comes after N objects, or 410 if some of that is
@@ -204,9 +204,9 @@ class GatewayService:
                 self._idle.append(runner)
 
     async def execute_once(self, key: str, request: Execute) -> Ending:
-        """Execute ``request`` at most once among all requests with ``key``, at whichever gateway.
+        """Execute ``request`` at most once among all requests with ``key``, across all gateways.
 
-        The ending describes this attempt only; an earlier one may have succeeded.
+        The result describes this attempt only; an earlier attempt may have succeeded.
 
         Raises:
             BadRequest: The key is not valid.

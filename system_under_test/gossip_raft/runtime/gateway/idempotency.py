@@ -26,9 +26,9 @@ _KEY: Final = re.compile(r"[!-~]{1,255}")
 class IdempotentRequests:
     """Runs requests that have idempotency keys.
 
-    1. Requests with the same key that are under way at the same time share one ending.
-    2. A key that comes back with other commands is refused if the gateway can know it: because it
-       saw the key lately, or because the entry that the key produced is still in the log.
+    1. Requests with the same key that are under way at the same time share one result.
+    2. A key that is reused with other commands is refused if the gateway can detect that: either it
+       saw the key recently, or the key's first entry is still in the log.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class IdempotentRequests:
         self._commands: OrderedDict[str, bytes] = OrderedDict()
 
     async def execute(self, key: str, request: Execute) -> Ending:
-        """Execute ``request``, unless an earlier one with ``key`` was executed; return the ending.
+        """Execute ``request``, unless an earlier one with ``key`` was executed; return the result.
 
         Raises:
             BadRequest: The key is not 1 to 255 visible ASCII characters.

@@ -1,8 +1,8 @@
 """Serve ``GET /metrics``, the only page that a node serves over HTTP.
 
-The server of Prometheus' own client accepts connections and shakes hands in a single thread: under
-TLS, a caller that connects and says nothing blocks all others. A web framework would take a third
-of a node's startup time.
+The server of Prometheus' own client accepts connections and does TLS handshakes in a single thread,
+so a caller that connects and says nothing blocks all others. A web framework would take a third of
+a node's startup time.
 """
 
 from __future__ import annotations

@@ -55,7 +55,7 @@ def make_certificates(
         hosts: The machines that serve the gateway or metrics; HTTPS clients check these names.
 
     Raises:
-        CertificatesFailed: A name does not fit, or a file cannot be read or written.
+        CertificatesFailed: A name is not allowed, or a file cannot be read or written.
     """
     names = [*nodes, CLIENTS]
     for name in names:

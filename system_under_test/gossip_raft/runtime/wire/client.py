@@ -51,8 +51,8 @@ No answer would come in time, and a request that was never sent certainly has no
 Witness: TypeAlias = Callable[[Message, Nanos, Nanos, Message | str], None]
 """Called for every transmission that is over.
 
-Its arguments are the question, when it was sent, when its end was known, and the answer or the
-reason why there is none.
+Its arguments are the question, when it was sent, when it ended, and the answer or the reason why
+there is none.
 """
 
 

@@ -1,7 +1,7 @@
 """Convert the messages of the core to RPC messages and back.
 
-``decode(encode(message)) == message`` if protobuf can hold the message's numbers and texts; else
-``encode`` raises ``CodecError``. So does ``decode`` for what no correct sender would have sent.
+``decode(encode(message)) == message`` if protobuf can hold the message's numbers and texts;
+otherwise ``encode`` raises ``CodecError``. ``decode`` raises it for malformed messages.
 """
 
 from __future__ import annotations
@@ -122,7 +122,7 @@ _CONSISTENCY_FROM_WIRE: Final[dict[int, Consistency]] = {
 }
 
 _RECORDS_MAX: Final = 256
-"""The most decoded records that are cached, as non-members may send any number of names."""
+"""The limit on cached decoded records; non-members could send any number of node names."""
 
 
 class GossipRecords:

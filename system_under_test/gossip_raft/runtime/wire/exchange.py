@@ -6,7 +6,7 @@ the event loop share a message. Each question is still a call with its own deadl
 1. It is answered at most once. An answer that is late, or lost with the stream, does not count.
 2. When a stream ends, all calls that wait on it fail. Nothing is carried over to the next stream,
    so a stream that was cut delivers nothing stale.
-3. A question whose asker no longer waits is not sent, unless it has been sent already.
+3. A question whose asker no longer waits is dropped, if it has not been sent yet.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call, Respo
 FRAME_BYTES_MAX: Final = 256 * 1024
 """Limit for a message that several questions or answers share; a single one may be larger."""
 UNREAD_MAX: Final = 1_000
-"""The number of unread answers above which no more questions of an asker are read."""
+"""The server stops reading a client's questions while more than this many answers are unread."""
 _OVERHEAD: Final = 64
 """The most bytes that a question or an answer adds to its payload, apart from error details."""
 _CODES: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
@@ -173,7 +173,7 @@ class Asker:
 # --- who answers ---------------------------------------------------------------------
 
 Begin: TypeAlias = Callable[[str, bytes, str, Respond], Call]
-"""Starts to serve a call, given its method's name, its request, its speaker and its ``Respond``."""
+"""Starts to serve a call, given the method's name, the request, the caller and a ``Respond``."""
 
 
 class StreamContext(Protocol):

@@ -46,7 +46,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS,
 from hearsay.system_under_test.names import Nanos, NodeId
 
 IN_FLIGHT_MAX: Final = 64
-"""Limit of calls under way to one address; further messages are lost at once."""
+"""Limit of calls under way to one address; further messages are dropped immediately."""
 STOP_GRACE_S: Final = 0.2
 """The seconds that a stopping server waits for its final errors to reach the waiting callers."""
 NO_ANSWER: Final = "no answer will come"
@@ -284,4 +284,4 @@ def _drop(_message: Message) -> None:
 
 
 def _nowhere(_node: NodeId) -> None:
-    """Return ``None``, as nobody can look up addresses yet."""
+    """Return ``None``, as the default until ``find_with`` sets a look-up function."""

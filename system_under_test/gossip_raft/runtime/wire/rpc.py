@@ -33,7 +33,7 @@ MESSAGE_BYTES_MAX: Final = 16 * 1024 * 1024
 gRPC refuses larger ones (RESOURCE_EXHAUSTED, with both sizes) before it reads them.
 """
 ASKED_BYTES_MAX: Final = 64 * 1024
-"""A larger request is a call of its own, because it would hold up those behind it in a stream."""
+"""A larger request is sent as a separate RPC, because in a stream it would delay later ones."""
 ASKED_OVER_A_STREAM: Final = frozenset(
     {"HeartbeatRPC", "PullEntriesRPC", "UpdatePositionRPC", "PutEntriesRPC", "ReadRPC"}
 )

@@ -49,8 +49,7 @@ class Actor:
     Attributes:
         disk: The content of its stable storage, which outlives every life.
         mutant: The planted bug that its next life has.
-        trap: The kind of effect before which it crashes, and which occurrence of it, counted from
-            now.
+        trap: A kind of effect and a count n: the node crashes before the n-th such effect from now.
         damaged: The first entry on disk that fails its checksum.
         sync_fails: True if nothing that is written reaches the disk any more.
         slow: True if what is written reaches the disk only with ``sync``.
