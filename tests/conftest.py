@@ -4,8 +4,8 @@
 tries more of them. ``nightly``, which ``nox -s nightly`` uses, tries others each time and prints
 how to repeat a failure.
 
-Tests that check more if they try more have the marker ``hypothesis``: those written with Hypothesis
-get it by themselves, and those with the fixtures ``histories`` or ``depth`` get it here.
+Tests whose thoroughness can be raised have the marker ``hypothesis``. Hypothesis adds it to its own
+tests, and this file adds it to tests that use the fixture ``histories`` or ``depth``.
 """
 
 from __future__ import annotations

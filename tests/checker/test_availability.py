@@ -1,4 +1,4 @@
-"""The rules for nodes while faults hold: for each, one story breaks it and another keeps it."""
+"""The rules of availability during faults: one scenario breaks each rule, and another obeys it."""
 
 from __future__ import annotations
 

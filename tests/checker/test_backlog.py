@@ -1,4 +1,4 @@
-"""Leaders that accept more than their limit are accused, those just below are not."""
+"""A leader that accepts more than its limit is reported; a leader just below it is not."""
 
 from __future__ import annotations
 

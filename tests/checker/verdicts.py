@@ -11,7 +11,7 @@ def valid(note: str = "") -> Valid:
 
 
 def holds(verdict: Verdict) -> bool:
-    """Return whether the history was found to be allowed, if only because it observed nothing."""
+    """Return whether the verdict is valid, or inconclusive because there was nothing to check."""
     match verdict:
         case Valid() | Inconclusive(cause=Cause.NOTHING_TO_CHECK):
             return True

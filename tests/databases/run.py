@@ -1,6 +1,6 @@
 """Test the databases that come with Hearsay, and compare each verdict with the known one.
 
-``nox -s databases`` runs this.  It takes minutes, so it is no part of the test suite.
+``nox -s databases`` runs this.  It takes minutes, so it is not part of the test suite.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ JUDGED: Final = (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """A run and what must come out.
+    """A run and its expected verdict.
 
     Attributes:
         arguments: The arguments of ``hearsay run``.
@@ -154,7 +154,7 @@ class Result:
 
 
 def attempt(trial: Trial, seed: int = 1) -> Result:
-    """Run ``trial`` until it shows what it must, or until all attempts are used up."""
+    """Run ``trial`` until it gives the expected verdict, or until all attempts are used up."""
     # The name is longer than the path of a Unix socket may be, as users' paths can be.
     with tempfile.TemporaryDirectory(prefix="long-" * 20) as store:
         Path(store).chmod(0o755)  # If we are root, other users run the databases.

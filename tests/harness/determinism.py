@@ -47,7 +47,7 @@ def lines(simulated: Simulated) -> Iterator[bytes]:
 
 
 def digest(planted: str) -> str:
-    """Return a digest of the runs of nodes in which something is ``planted``."""
+    """Return a digest of simulated runs whose nodes follow the rules ``PLANTED[planted]``."""
     mutant = Mutant(name=planted, summary="", breaks=(), rules=PLANTED[planted])
     said = blake2b()
     for seed in range(SEEDS):

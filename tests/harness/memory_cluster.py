@@ -101,7 +101,7 @@ class Manners:
         refused, unanswered: The share of requests that are refused, and that get no answer.
         latency: The longest time that a message takes, in nanoseconds.
         lag: The longest time by which a replica is behind, in nanoseconds.
-        defect, wrong: The bug of the cluster, and the share of requests that suffer it.
+        defect, wrong: The bug of the cluster, and the share of requests that it affects.
         interrupted_at: The time at which the user interrupts the run, in nanoseconds since its
             start.
     """

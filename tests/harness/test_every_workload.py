@@ -51,7 +51,7 @@ def test_no_correct_cluster_is_ever_accused(workload: str, depth: int) -> None:
 
 
 def shows(defect: Defect, workload: str, runs: int = 5) -> bool:
-    """Return whether the workload finds the defect in most of so many short runs."""
+    """Return whether the workload finds the defect in more than half of ``runs`` short runs."""
     manners = Manners(defect=defect)
     verdicts = (
         by_workload(judged_in_memory(short_run(workload, seed), manners)) for seed in range(runs)

@@ -1,7 +1,7 @@
 """No history is called valid in which nothing was observed, whatever judges it.
 
-Every model, workload, name of another tool's test, and condition is asked, so new ones are covered
-as well.
+The tests try every model, workload, condition and name of another tool's test, so new ones are
+covered as well.
 """
 
 from __future__ import annotations

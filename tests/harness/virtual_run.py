@@ -1,4 +1,4 @@
-"""Obey a driver in virtual time, with clients and a nemesis of the test's choice."""
+"""Execute a driver's effects in virtual time, with clients and a nemesis of the test's choice."""
 
 from __future__ import annotations
 

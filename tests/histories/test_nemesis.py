@@ -1,4 +1,4 @@
-"""The operations of Jepsen's nemesis are read as faults, with the times at which they held."""
+"""The operations of Jepsen's nemesis are read as faults, with their start and end times."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
 
 
 def faults(*told: Told, are_timed: bool = True) -> list[tuple[str, int, int]]:
-    """Return kind, beginning and end of the faults that a nemesis tells of."""
+    """Return kind, beginning and end of the faults in a nemesis's entries."""
     nemesis = [
         HistoryEntry(number=time, process=-1, type="info", f=f, value=value, time=time)
         for time, f, value in told

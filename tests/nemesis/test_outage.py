@@ -1,4 +1,4 @@
-"""Faults that hold at the same time."""
+"""Faults that are active at the same time."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ async def overlapped(
 ) -> tuple[list[Injected], list[str]]:
     """Inject all of ``faults`` without undoing any.
 
-    Return those that hold, and the reasons why the others do not.
+    Return the faults that are active, and the reasons why the others are not.
     """
     rng = random.Random(seed)
     held: list[Injected] = []

@@ -44,7 +44,7 @@ def parsed(path: Path) -> ast.Module:
 def nodes(path: Path) -> tuple[ast.AST, ...]:
     """Return the nodes that rules look at: functions, calls, docstrings, imports and handlers.
 
-    Walking through every file takes a second, and half a dozen rules want to.
+    Walking through every file takes a second, and half a dozen rules need these nodes.
     """
     return tuple(node for node in ast.walk(parsed(path)) if isinstance(node, LOOKED_AT))
 
@@ -61,7 +61,7 @@ def module_name(path: Path) -> str:
 
 
 def imports(nodes: Iterable[ast.AST]) -> Iterator[tuple[int, str]]:
-    """Yield the line and full name of every import, wherever it stands in the file."""
+    """Yield the line and full name of every import, wherever it is in the file."""
     for node in nodes:
         if isinstance(node, ast.Import):
             for alias in node.names:

@@ -1,4 +1,4 @@
-"""The insert checker: of two inserts for a key, each after finding nothing, one must be refused."""
+"""The insert checker: if two clients find a key empty and insert, one must be refused."""
 
 from __future__ import annotations
 

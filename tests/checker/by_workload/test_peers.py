@@ -1,4 +1,4 @@
-"""The checkers forbid and allow what other tools' tests do: small histories with their verdicts."""
+"""The checkers give the same verdicts on small histories as other tools' tests do."""
 
 from __future__ import annotations
 

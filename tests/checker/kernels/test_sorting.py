@@ -31,7 +31,7 @@ def test_the_order_is_that_of_a_stable_sort(count: int, spread: int) -> None:
 def _bad_calls(tree: ast.Module, *, kernels_only: bool) -> list[tuple[int, str]]:
     """List calls of ``np.sort`` and the like in functions that numba compiles and caches.
 
-    ``kernels_only`` says that all functions of the module are such, although decorated elsewhere.
+    ``kernels_only`` says that numba compiles all functions of the module, even undecorated ones.
     """
     return [
         (call.lineno, call.func.attr)

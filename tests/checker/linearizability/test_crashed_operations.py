@@ -30,7 +30,7 @@ MODEL = CasRegister()
 
 
 def crashed(calls: Sequence[Call]) -> list[Op]:
-    """Make crashed operations, each of a client of its own, that are called from the start on."""
+    """Make an indeterminate operation for each call, each by its own process, at the start."""
     return [
         Op(
             index=number,

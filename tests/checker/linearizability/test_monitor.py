@@ -1,4 +1,4 @@
-"""The monitor agrees with the search, reports as early as it can, and forgets what is over."""
+"""The monitor agrees with the search, reports as early as it can, and drops finished operations."""
 
 from __future__ import annotations
 

@@ -87,7 +87,7 @@ def test_sequential_consistency_is_that_of_the_definition(histories: int) -> Non
 
 
 def require_evidence(history: History, evidence: Sequence[int]) -> None:
-    """Require that the evidence is not sequential, and no part of it with all its sources."""
+    """Require non-sequential evidence in which each op is needed or wrote a value that was seen."""
     shown = [history.op(index) for index in evidence]
     assert not is_sequential(shown, MODEL), print_history(history)
     for op in shown:

@@ -274,7 +274,7 @@ def wide_and_bad(rng: random.Random) -> History:
 
 @pytest.fixture
 def _narrow(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep few configurations, so that stretches are used even in small histories."""
+    """Keep few configurations, so that even small histories need proofs from one interval."""
     monkeypatch.setattr(engine, "_FIRST_WIDTH", 1)
     monkeypatch.setattr(engine, "_WIDER", 2)
 

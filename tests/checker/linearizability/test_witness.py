@@ -1,4 +1,4 @@
-"""Every witness is a linearization, as a check shows that does not know how it was found."""
+"""An independent check confirms that every witness is a linearization."""
 
 from __future__ import annotations
 

@@ -102,7 +102,7 @@ class Moment:
         return ()
 
     def other(self, *names: str | None) -> str:
-        """Return another node than those named."""
+        """Return a node that is not among those named."""
         return next(node for node in sorted(self.run.traces) if node not in names)
 
     def _rest_of_life(self) -> Iterator[NodeEvent]:
@@ -150,7 +150,7 @@ class Falsified:
 
 
 def falsify(lie: Lie[Any], run: Run, rng: random.Random) -> Falsified | None:
-    """Tell ``lie`` at a random place of ``run`` where it fits; return ``None`` without such."""
+    """Apply ``lie`` to a random event of ``run`` that it fits; return ``None`` if none fits."""
     moments = run.all(lie.event)
     for moment, event in rng.sample(moments, len(moments)):
         try:

@@ -37,7 +37,7 @@ def omitted(event: NodeEvent, here: Moment) -> Told:
 
 
 def restarts(event: Booted, here: Moment) -> bool:
-    """Return whether the node starts again, with all that its last write made durable."""
+    """Return whether the node restarts with the term and log that its last write made durable."""
     done = here.last(Persisted)
     return event.last_index > 0 and (event.term, event.last_index) == (done.term, done.last_index)
 
@@ -67,7 +67,7 @@ def commits_what_it_found(event: RoleChanged, here: Moment) -> Told:
 
 
 def rivals(event: Answered, here: Moment) -> list[str]:
-    """Return the other clients that were answered a write with the same number."""
+    """Return the other clients that got an answer to a write with the same sequence number."""
     return [
         other.client
         for _, other in here.all(Answered)

@@ -1,4 +1,4 @@
-"""Write a node's trace by what the node does, so that a test contains only what matters."""
+"""Build a node's trace from its actions, so that a test contains only what matters."""
 
 from __future__ import annotations
 
@@ -272,7 +272,7 @@ def new_leader(leader: Script, voter: Script, term: int) -> None:
 
 
 def replicate(leader: Script, *followers: Script) -> None:
-    """Persist the leader's log there and on the followers, who report it."""
+    """Persist the leader's log on the leader and the followers, which report their positions."""
     leader.persist()
     for follower in followers:
         if follower.term < leader.term:

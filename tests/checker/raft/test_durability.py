@@ -1,4 +1,4 @@
-"""Votes, terms, disks and restarts: violations to be found, and their closest legal neighbors."""
+"""Votes, terms, disks and restarts: violations are found, and similar legal traces pass."""
 
 from __future__ import annotations
 

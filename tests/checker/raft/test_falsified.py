@@ -37,7 +37,7 @@ def runs() -> tuple[Run, ...]:
 
 
 def told(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
-    """Tell a lie in the first runs that have a place for it."""
+    """Apply the lie named ``says`` to the first runs that have an event that it fits."""
     lie = {**LIES, **UNSEEN}[says]
     falsified = (falsify(lie, run, random.Random(says)) for run in runs)
     places = list(islice((run for run in falsified if run is not None), PLACES))

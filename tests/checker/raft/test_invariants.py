@@ -1,4 +1,4 @@
-"""Tests of each invariant: a violation that must be found, and its closest legal neighbor."""
+"""Tests of each invariant: a violation that must be found, and a similar legal trace."""
 
 from __future__ import annotations
 

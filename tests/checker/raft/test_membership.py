@@ -1,4 +1,4 @@
-"""Quorums of the current members: violations to be found, and their closest legal neighbors."""
+"""Quorums of the current members: violations are found, and similar legal traces pass."""
 
 from __future__ import annotations
 

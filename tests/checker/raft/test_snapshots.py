@@ -1,4 +1,4 @@
-"""Snapshots and lost disks: violations to be found, and their closest legal neighbors."""
+"""Snapshots and lost disks: violations are found, and similar legal traces pass."""
 
 from __future__ import annotations
 

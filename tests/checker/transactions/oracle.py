@@ -58,7 +58,7 @@ def is_causal(history: History) -> bool | None:
 
     A transaction knows of the earlier ones of its process and of those that it read from, and of
     all that they knew of (Bouajjani et al. 2017). For registers only. Return None if a read may be
-    wrong by itself: this model does not speak of such reads.
+    wrong by itself: this model does not cover such reads.
     """
     ops = [op for op in history.ops if not isinstance(op.outcome, Failed)]
     left = {op.index: _installed(op, {}) for op in ops}
@@ -153,7 +153,7 @@ def _commits(
 ) -> bool:
     """Return whether the transactions that are ``left`` can commit in some order.
 
-    ``may_know`` yields whom a transaction knows of, once for each way to explain its reads.
+    ``may_know`` yields the writers that a transaction knows of, once per explanation of its reads.
     """
     for op in left:
         if any(_precedes(other, op, sessions, False) for other in left):

@@ -1,4 +1,4 @@
-"""Databases of known isolation are judged exactly as they were made."""
+"""The checker finds exactly the isolation level that each simulated database implements."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Proofs are told with as few transactions as possible, and each cycle only once."""
+"""Proofs show as few transactions as possible, and each cycle only once."""
 
 from __future__ import annotations
 

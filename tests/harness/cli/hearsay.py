@@ -1,4 +1,4 @@
-"""Run the ``hearsay`` command as a user does: in a process of its own, or at once in this one."""
+"""Run the ``hearsay`` command as a user does: in a separate process, or directly in this one."""
 
 from __future__ import annotations
 

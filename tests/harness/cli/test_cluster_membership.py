@@ -54,7 +54,7 @@ def with_certificates(data: Path) -> httpx.Client:
 
 
 def eventually(look: Callable[[], bool]) -> None:
-    """Look again and again, as the gateway learns of new nodes within seconds."""
+    """Call ``look`` until it succeeds, because the gateway takes seconds to learn of new nodes."""
     assert any(look() for _ in range(200))
 
 

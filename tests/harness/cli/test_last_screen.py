@@ -1,4 +1,4 @@
-"""A failing command ends with one screen of a terminal that is 80 columns wide."""
+"""The final output of a failing command fits on one screen that is 80 columns wide."""
 
 from __future__ import annotations
 

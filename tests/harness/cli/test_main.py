@@ -1,4 +1,4 @@
-"""However a command ends without a verdict, its exit code is not that of a verdict."""
+"""A command that ends without a verdict never exits with the code of a verdict."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ ENDINGS = {
 
 @pytest.fixture(scope="module")
 def ended(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[int, str]]:
-    """Return the exit code and the output for each exception. One process forks for each."""
+    """Return the exit code and the output for each exception, raised in a forked process."""
     folder = tmp_path_factory.mktemp("ended")
     script = f"""
 import contextlib, io, json, os, sys, tempfile, typer

@@ -1,4 +1,4 @@
-"""Explorers of live runs choose seeds; the one that learns does so by what runs have shown."""
+"""Explorers of live runs choose seeds; the learning explorer uses earlier runs' results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Listening to a run does not change it, and the messages heard fit what the nodes recorded."""
+"""Capturing a run's messages does not change the run, and the messages match the nodes' traces."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pruning deletes what may go, oldest first, and nothing else."""
+"""Pruning deletes the runs that need not be kept, oldest first, and nothing else."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.harness.run.test_index import INVALID, stored
 
 
 def made(root: Path, day: int, verdict: Verdict | None) -> RunDirectory:
-    """Store a run that began on ``day``, has it as its seed, and takes a little over 1 MiB."""
+    """Store a run of a little over 1 MiB; ``day`` is both its start date and its seed."""
     run = stored(root, RunOptions(seed=day), verdict, f"2026-01-{day:02}T00:00:00Z")
     run.journal.write_bytes(os.urandom(MIB))
     return run

@@ -1,4 +1,4 @@
-"""Traces that lost something after the run prove nothing any more."""
+"""A trace that was cut or changed after the run is not used as evidence."""
 
 from __future__ import annotations
 

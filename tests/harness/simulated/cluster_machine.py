@@ -142,7 +142,7 @@ class ClusterMachine(RuleBasedStateMachine):
     # --- helpers -----------------------------------------------------------------------
 
     def _begin(self, world: WorldOptions, seed: int) -> None:
-        """Start the cluster and wait for its first election, which no example need do."""
+        """Start the cluster and wait for its first election, so examples begin with a leader."""
         self.cluster = cluster = SimulatedCluster(
             world,
             lambda name: derive(seed, "world", name),

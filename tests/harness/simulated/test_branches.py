@@ -1,4 +1,4 @@
-"""A simulated run that goes on from a moment with another seed: the same past, another future."""
+"""A simulated run that continues with another seed has the same past, but another future."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The databases that come with Hearsay can be loaded, are short, and say what they lack."""
+"""The files of the bundled databases can be loaded, are short, and name what is not installed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The web pages: what they show, and what they reveal to nobody."""
+"""The web pages: what they show, and what they must never reveal."""
 
 from __future__ import annotations
 

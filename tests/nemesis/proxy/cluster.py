@@ -122,7 +122,7 @@ class Server:
 
 
 class Cluster:
-    """Nodes behind a proxy layer. A connection in another layer tells when all is quiet."""
+    """Nodes behind a proxy layer. ``settle`` uses a second layer to wait for traffic to end."""
 
     def __init__(self, nodes: Sequence[str]) -> None:
         self.layer = ProxyLayer(nodes, random.Random(1))

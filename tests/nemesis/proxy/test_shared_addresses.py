@@ -1,4 +1,4 @@
-"""One address for everybody: who connects decides which link a connection uses."""
+"""All nodes dial the same address; the connecting node determines which link is used."""
 
 from __future__ import annotations
 

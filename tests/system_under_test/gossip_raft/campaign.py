@@ -27,7 +27,7 @@ RESTLESS: Final = Pace(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Campaign:
-    """The settings that all runs of a campaign share; ``node`` is that of ``WorldOptions``."""
+    """The settings that all runs of a campaign share; ``node`` is as in ``WorldOptions``."""
 
     nodes: int | None = None
     faults: tuple[str, ...]

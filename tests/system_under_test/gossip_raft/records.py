@@ -1,4 +1,4 @@
-"""Log positions and gossip records of which a test says only what matters."""
+"""Make log positions and gossip records, with defaults for the fields that a test ignores."""
 
 from __future__ import annotations
 

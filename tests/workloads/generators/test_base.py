@@ -128,7 +128,7 @@ def generators(draw_: st.DrawFn, depth: int = 3) -> Generator:
 @given(generator=generators(), seed=st.integers(0, 99), concurrency=st.integers(1, 4))
 def test_any_generator_keeps_the_laws(generator: Generator, seed: int, concurrency: int) -> None:
     class Watched:
-        """Wraps a generator, asks it twice, and checks its answers."""
+        """Wraps a generator, calls it twice at each step, and checks that it obeys the laws."""
 
         def __init__(self, inner: Generator) -> None:
             self.inner = inner

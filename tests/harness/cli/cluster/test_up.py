@@ -165,7 +165,7 @@ def sound(data: Path) -> set[str]:
 
 
 def eventually(look: Callable[[], bool]) -> bool:
-    """Look again and again; each look takes long enough as a pause."""
+    """Return whether ``look`` succeeds within 100 tries; it is slow enough to need no pauses."""
     return any(look() for _ in range(100))
 
 

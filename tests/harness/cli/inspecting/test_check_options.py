@@ -1,4 +1,4 @@
-"""Every option of ``hearsay check`` has an effect, or is refused: none is ignored in silence."""
+"""Every option of ``hearsay check`` has an effect, or is refused: none is silently ignored."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The search builds its nodes anew for every conversation, and that loses nothing.
+"""The search rebuilds its nodes for every conversation, and misses no state by doing so.
 
-Here nodes live on, and messages arrive one by one in a random order, without conversations. Every
-state that they come to was explored.
+Here nodes keep running, and messages arrive one by one in a random order, without conversations.
+The search must have explored every state that they reach.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ def search() -> Search:
 
 
 class Life:
-    """Nodes that live on. A message arrives at once or never; only requests for votes may be late.
+    """Nodes that keep running. Only vote requests may be late; other messages arrive or are lost.
 
-    ``spent`` has the candidates that somebody voted for. The search takes such a vote, until it is
-    heard, for one that was not given yet.
+    ``spent`` has the candidates that somebody voted for. Until such a vote reaches its candidate,
+    the search treats it as not yet given.
     """
 
     def __init__(self, rng: random.Random) -> None:

@@ -1,4 +1,4 @@
-"""Schedules that the search found, replayed by nodes that live on from step to step."""
+"""Schedules that the search found, replayed by nodes that keep running from step to step."""
 
 from __future__ import annotations
 

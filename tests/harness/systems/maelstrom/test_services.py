@@ -1,4 +1,4 @@
-"""The services keep what Maelstrom's keep, and no more."""
+"""The services give the same guarantees as Maelstrom's, and no stronger ones."""
 
 from __future__ import annotations
 

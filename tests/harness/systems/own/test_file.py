@@ -1,4 +1,4 @@
-"""Before a run begins, a user's system must be complete and able to suffer the planned faults."""
+"""Before a run begins, a user's system must be complete and support the planned faults."""
 
 from __future__ import annotations
 

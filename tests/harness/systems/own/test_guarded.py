@@ -1,4 +1,4 @@
-"""Users' code may do anything: its calls still get an outcome, and all other calls end."""
+"""Whatever a user's code does, client calls get an outcome, and calls of other methods end."""
 
 from __future__ import annotations
 

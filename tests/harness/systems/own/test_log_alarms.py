@@ -1,4 +1,4 @@
-"""Lines that must not be in a log are reported once, when they are complete."""
+"""A log line that matches ``log_alarms`` is reported once, when the line is complete."""
 
 from __future__ import annotations
 

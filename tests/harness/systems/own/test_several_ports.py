@@ -56,7 +56,7 @@ serve(client, tell)
 
 
 class Greeters(System):
-    """Nodes that greet all members, themselves included, and tell whom they have heard."""
+    """Nodes that greet all members, themselves included, and report who greeted them."""
 
     ports = ("client", "peer")
 

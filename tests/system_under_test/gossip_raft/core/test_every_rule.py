@@ -222,9 +222,9 @@ def counted(rule: Rule) -> Rule:
 
 @cache
 def differing() -> dict[tuple[str, Rule], list[Path]]:
-    """Return the transcripts in which each broken rule answers otherwise, the shortest first.
+    """Return the transcripts in which each broken rule decides differently, the shortest first.
 
-    It changes nothing in all others, so they need not be tried.
+    The rule changes nothing in the other transcripts, so they need not be tried.
     """
     found: dict[tuple[str, Rule], list[Path]] = defaultdict(list)
     differ: set[tuple[str, Rule]] = set()
@@ -249,7 +249,7 @@ def differing() -> dict[tuple[str, Rule], list[Path]]:
 
 
 def tells(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
-    """Return whether one of the transcripts has another output under ``rules``."""
+    """Return whether one of the transcripts has a different output under ``rules``."""
     for path in transcripts:
         world = JudgedWorld(rules)
         for stanza in parse(path.read_text()):

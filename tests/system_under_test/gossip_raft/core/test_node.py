@@ -1,4 +1,4 @@
-"""The node where transcripts cannot show it: several messages between Readys, hostile input."""
+"""Node behavior that transcripts cannot show: several messages between Readys, hostile input."""
 
 from __future__ import annotations
 

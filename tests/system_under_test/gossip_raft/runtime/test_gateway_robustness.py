@@ -1,4 +1,4 @@
-"""The gateway stays honest and executes once, even if clients, nodes or it itself misbehave."""
+"""The gateway answers truthfully and executes a request once, even if it, clients or nodes fail."""
 
 from __future__ import annotations
 

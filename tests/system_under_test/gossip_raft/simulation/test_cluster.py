@@ -1,4 +1,4 @@
-"""A simulated cluster suffers a nemesis's faults, and recovers when it is healed."""
+"""A nemesis's faults affect a simulated cluster, which recovers when it is healed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node that lost its disk must not decide anew what it may have decided (PROTOCOL rule 12)."""
+"""A node that lost its disk must not contradict votes that it has forgotten (PROTOCOL rule 12)."""
 
 from __future__ import annotations
 

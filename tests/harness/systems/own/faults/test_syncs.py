@@ -1,4 +1,4 @@
-"""A preloaded library records what programs sync, and a loss of power takes the rest."""
+"""A preloaded library records what programs sync, and a power loss discards the rest."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Errors that say that a call took no effect, whichever way a driver writes their code."""
+"""Errors listed in ``refusals`` are recognized, wherever a driver stores their error code."""
 
 from __future__ import annotations
 

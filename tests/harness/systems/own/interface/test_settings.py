@@ -19,7 +19,7 @@ class Level(Enum):
 
 
 class Store(System):
-    """A system with an option of each kind, and with attributes that are none."""
+    """A system with an option of each kind, and with attributes that are not options."""
 
     ports = ("client", "peer")
     lease_s: int = 2

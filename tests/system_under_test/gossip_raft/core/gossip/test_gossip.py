@@ -1,6 +1,6 @@
 """Gossip in a simulated cluster: news of all nodes, suspicion, fanout, and clusters without gossip.
 
-See PROTOCOL sections 3 and 4.
+See PROTOCOL D9 and its section "Without gossip".
 """
 
 from __future__ import annotations

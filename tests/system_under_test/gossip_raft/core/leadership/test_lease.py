@@ -154,7 +154,7 @@ def test_a_node_that_comes_back_keeps_the_promises_it_may_have_made() -> None:
 
 
 def leading() -> Scripted:
-    """Return a leader of term 1 since 3000 whose no-op is committed, but no heartbeat answered."""
+    """Return a leader of term 1, elected at 3000 ms: no-op committed, no heartbeat answered yet."""
     node = Scripted()
     node.node.tick(Nanos(3_000 * MS))
     for pre_vote in (True, False):

@@ -1,4 +1,4 @@
-"""Pull chains of limited width and depth form, heal, and never close to a circle."""
+"""Nodes form and repair pull chains of limited width and depth, and never form a cycle."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class Map:
 
 @st.composite
 def maps(draw: st.DrawFn) -> Map:
-    """Draw a cluster without a circle.
+    """Draw a cluster without a cycle.
 
     In some order of the nodes, each one pulls from none or from an earlier one that is not behind.
     """
