@@ -37,7 +37,7 @@ PROPERTIES = (
 )
 """Tests that are mostly property-based, and run all night long."""
 DRAWING = ("-m", "hypothesis and not live")
-"""Select the tests that check more if they draw more examples, histories or seeds."""
+"""Selects the randomized tests, which get more thorough with more examples or seeds."""
 PURE = (
     "tests/tidy",
     "tests/checker",
@@ -60,7 +60,7 @@ def tests(session: nox.Session) -> None:
 
 @nox.session
 def quick(session: nox.Session) -> None:
-    """Run the tests that take no time: pure logic, without random examples."""
+    """Run the fastest tests: pure logic, without random examples."""
     session.run(*PYTEST, "-m", "not live and not hypothesis", *PURE, *session.posargs)
 
 
@@ -189,7 +189,7 @@ def endurance(session: nox.Session) -> None:
 
 @nox.session
 def definition(session: nox.Session) -> None:
-    """Compare verdicts on a hundred thousand small histories of every model with brute force.
+    """Compare the checkers with brute force on 100,000 small histories of every model.
 
     Then judge as many runs of correct clusters, over all workloads: none may be invalid.
     """
@@ -203,9 +203,9 @@ def definition(session: nox.Session) -> None:
 
 @nox.session
 def differential(session: nox.Session) -> None:
-    """Compare verdicts on 100,000 small histories of transactions with brute force.
+    """Compare the transaction checker with brute force on 100,000 small histories.
 
-    There are 25,000 each of lists and of registers, with unique and with repeated values.
+    There are 25,000 of each kind: lists or registers, with unique or repeated values.
     """
     count = session.posargs or ["25000"]
     session.run(PYTHON, "-m", "tests.checker.transactions.differential", *count)

@@ -62,10 +62,10 @@ def compile_kernels() -> int:
     for workload in WORKLOADS:
         checker = TransactionChecker(workload)
         verdict = checker.check(_write_skews(lists=WORKLOADS[workload].lists), Budget())
-        assert isinstance(verdict, Invalid), "only what is on cycles is searched"
+        assert isinstance(verdict, Invalid), "without a cycle, the search kernels never run"
     for level in DEMANDS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
-        assert isinstance(verdict, Invalid), "an order is looked for until there can be none"
+        assert isinstance(verdict, Invalid), "the search for an order must run to its end"
     return len(files) + len(WORKLOADS)
 
 

@@ -1,4 +1,4 @@
-"""Named random streams: one more draw from one of them changes nothing in the others."""
+"""Named random streams: drawing from one stream does not affect the others."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ class LiveRuns:
     """Runs live clusters and judges them; its options are those of ``hearsay run``.
 
     Attributes:
-        defaults: Options that hold unless a call overrides them.
+        defaults: Options that apply unless a call overrides them.
         store: Directory to which runs that are not valid are moved.
         scratch: Directory in which runs are made; valid ones stay there.
         told: Collects an explanation of each run that is not valid.

@@ -78,7 +78,7 @@ class Crew(Generic[Item, Result]):
 
         Raises:
             EnvironmentFailure: A process died (out of memory, perhaps), and there is no ``lost``.
-            Exception: The work raised it.
+            Exception: Any exception that ``work`` raised.
         """
         if not self._workers:
             for item in items:

@@ -161,7 +161,7 @@ class Conductor:
         return [Watch(bug=self.spec.canary)]
 
     def _runs(self, waiting: Iterable[Task]) -> Iterator[Item]:
-        """Yield the runs one at a time: failures found meanwhile reduce the time for runs."""
+        """Yield the runs lazily, because each new failure reduces the time left for runs."""
         for task in waiting:
             if self._fits(self._expected(Run(task=task)) + self._kept_back()):
                 yield Run(task=task)
@@ -223,9 +223,9 @@ class Conductor:
 
 
 def sweep(store: Path, campaign: str, findings: Findings) -> int:
-    """Delete the runs of the campaign that no record names, and return their number.
+    """Delete the campaign's runs that no record refers to, and return how many there were.
 
-    Such runs were interrupted, or were done twice.  Call this only when no worker is running.
+    These runs were interrupted, or are duplicates.  Call this only when no worker is running.
     """
     with closing(RunIndex(store)) as index:
         index.refresh()

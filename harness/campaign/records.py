@@ -166,7 +166,7 @@ class Findings:
 
     @property
     def runs(self) -> frozenset[str]:
-        """Return the names of all runs that a record names."""
+        """Return the names of all runs that the records refer to."""
         named = [one.run for one in self.ran.values()]
         named += [one.run for attempts in self.again.values() for one in attempts]
         named += [one.run for one in self.shrunk.values()]

@@ -148,9 +148,9 @@ def read_spec(path: Path) -> tuple[Spec, str]:
 def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
     """Return all runs in the order in which to make them.
 
-    All matrices get the same share of the time until they are done.  In each matrix, every
-    combination gets its first seed before any gets its second.  So every combination has been
-    tried, however early the time is up.
+    The matrices are interleaved, so that all unfinished ones get the same share of the time.  In
+    each matrix, every combination gets its first seed before any gets its second.  So a campaign
+    that runs out of time has tried as many combinations as possible.
 
     Args:
         first_fresh: The first seed for a matrix that asks for fresh seeds.
@@ -199,7 +199,7 @@ def _named(spec: Spec, name: str) -> Spec:
 def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
     """Yield the fields that are wrong, except for options that each run checks itself."""
     if not _NAME.fullmatch(spec.name):
-        yield ("name",), f"{spec.name!r} is not a name of letters, digits, '_', '.' and '-'"
+        yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
     if spec.canary != NO_CANARY and spec.canary not in CATALOGUE:
         yield ("canary",), not_a_bug(spec.canary, CATALOGUE)
     if not spec.matrix:

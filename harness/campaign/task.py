@@ -1,4 +1,4 @@
-"""One run of a campaign, as a value that any process can be handed."""
+"""One run of a campaign, as a value that can be sent to any process."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Perform one item of a campaign in a worker process: make a run, repeat it, or shrink it.
 
-An item may be performed several times, here or elsewhere: the first record counts, and runs that
-no record names are deleted later.
+An item may be performed several times, here or elsewhere: the first record counts, and runs that no
+record refers to are deleted later.
 """
 
 from __future__ import annotations

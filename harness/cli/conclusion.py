@@ -37,7 +37,7 @@ def conclude(
     """Store the verdict, write the report, print a summary, and return the exit code.
 
     The summary of an invalid run fits on one screen, together with the lines ``more`` that follow
-    it; ``hearsay show`` and ``explain`` say everything.
+    it; ``hearsay show`` and ``explain`` print the full details.
     """
     stored = store_verdict(store, run, analysis)
     analysis = stored.analysis

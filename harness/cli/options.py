@@ -126,8 +126,8 @@ AroundOption = Annotated[
     str | None,
     typer.Option(
         metavar="OP|failure",
-        help="Show what happened around the operation of this number, or around the failure of the "
-        "run; the latter is the default if no other option selects anything.",
+        help="Show what happened around the operation with this number, or around the run's "
+        "failure. Without other filters, the default is the failure.",
     ),
 ]
 WithinOption = Annotated[
@@ -140,8 +140,8 @@ PruneOption = Annotated[
     bool,
     typer.Option(
         "--prune",
-        help="Delete the selected runs instead. Failed runs are kept, unless --verdict selects "
-        "them, and so are runs under way.",
+        help="Delete the selected runs instead of listing them. Runs in progress are kept. Failed "
+        "runs are kept unless --verdict selects them.",
     ),
 ]
 KeepOption = Annotated[

@@ -21,7 +21,7 @@ WIDTH_OF_FILES: Final = 1_000
 
 _WIDTH_OF_SCREENS: Final = 120
 _WIDTH_MIN: Final = 60
-"""In a narrower terminal, a summary takes more rows rather than lose its meaning."""
+"""Summaries are laid out for at least this many columns, and wrap in a narrower terminal."""
 
 
 class Terminal(Console):

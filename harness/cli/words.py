@@ -43,7 +43,7 @@ SCREEN_ROWS: Final = 25
 
 
 class _Room(NamedTuple):
-    """Limits of a screen: the rows of a sentence, the rows of a line of proof, and those lines."""
+    """Limits of a summary: rows per sentence, rows per line of proof, and lines of proof."""
 
     sentence: int
     line: int
@@ -51,7 +51,7 @@ class _Room(NamedTuple):
 
 
 _ROOMS: Final = (_Room(4, 3, 6), _Room(3, 2, 6), _Room(3, 2, 4), _Room(2, 1, 4), _Room(1, 1, 3))
-"""``failure_lines`` takes the first of these with which its lines fit."""
+"""``failure_lines`` uses the first of these limits with which its output fits."""
 
 
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:

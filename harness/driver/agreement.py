@@ -64,7 +64,7 @@ def _unfinished(node: NodeId, status: Status, leader: NodeId, last: Position) ->
     if status.last != last:
         return (
             f"the log of {node} ends with entry {status.last.index} of term {status.last.term},"
-            f" that of {leader}, the leader, with entry {last.index} of term {last.term}"
+            f" but the log of the leader {leader} with entry {last.index} of term {last.term}"
         )
     if status.commit != last:
         return (

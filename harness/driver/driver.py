@@ -107,7 +107,7 @@ class DriverOptions:
     """Limits of a run; all durations are in nanoseconds.
 
     Attributes:
-        concurrency: The number of workers, and so the most calls in flight at once.
+        concurrency: The number of workers, and so the largest number of calls in flight.
         nodes_count: The clients of worker w first contact node w modulo this number.
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
@@ -279,7 +279,7 @@ class Driver:
         return self._taken()
 
     def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
-        """Record that healing is over; end each fault that still holds, with this ``evidence``."""
+        """Record that healing is over; end each fault that is still active, with ``evidence``."""
         self._advance(now)
         for fault in sorted(self._faults_held):
             self._fault_ended(fault, evidence)
@@ -390,7 +390,7 @@ class Driver:
                     self._effects.append(AwaitSettled(until))
             case Phase.SETTLING:
                 if over and not self._step_done:
-                    self._note("no answer whether the nodes agree")
+                    self._note("the check whether the nodes agree did not finish in time")
                 if over or self._step_done:
                     self._enter(Phase.ENDING, FOREVER)
             case _:

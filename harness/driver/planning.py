@@ -37,10 +37,10 @@ from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
 GRACE_MS: Final = 1000
-"""The driver times a call out this much later than our own clients, which can say why it failed."""
+"""The driver's time-out is this much longer than our clients', whose errors are more specific."""
 
 ALL_AT_ONCE: Final = 3
-"""The default number of faults that may hold at once with ``--faults all``."""
+"""The default limit on simultaneous faults with ``--faults all``."""
 
 FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
 """The default faults for a single node, which has no links to partition."""
@@ -92,7 +92,7 @@ def _kinds(config: RunOptions) -> tuple[str, ...]:
 
 
 def _suffered(config: RunOptions) -> tuple[str, ...]:
-    """Return the kinds of faults that the system under test can suffer."""
+    """Return the kinds of faults that the system under test supports."""
     if config.system is None:
         return KINDS
     return (*ANY_SYSTEM, *ANY_CLOCK, *ANY_LINES, *ANY_FILES)

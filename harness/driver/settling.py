@@ -1,4 +1,4 @@
-"""Explain which node waits for which in a cluster that does not agree on a leader and a log."""
+"""Explain what each node is waiting for when a cluster does not agree on a leader and a log."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def _deafness(node: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> It
     heard = statuses[node].reachable
     unheard = tuple(peer for peer in nodes if peer != node and peer not in heard)
     if unheard:
-        yield Wait(node, unheard, "it has not lately heard them")
+        yield Wait(node, unheard, "it has not heard from them recently")
 
 
 # --- nobody leads ----------------------------------------------------------------------
@@ -69,7 +69,7 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
         said = f"it {belief(status)} in term {status.term} and does not campaign"
     elif willing and len(willing) + 1 >= needed:
         # The refusals do not explain why it has not won, so they must not take the blame.
-        said += f", and its own and that of {', '.join(willing)} would be enough"
+        said += f", and its own vote plus {', '.join(willing)} would be enough"
         awaited = willing
     for why, alike in refusing.items():
         said += f"; {'each of ' if len(alike) > 1 else ''}{', '.join(alike)} {why}"
@@ -150,8 +150,8 @@ def _of_follower(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[W
         yield Wait(
             node,
             (leader if status.source is None else status.source,),
-            f"it has all entries, knows those up to {status.commit.index} to be committed and has"
-            f" applied those up to {status.applied}",
+            f"it has all entries, but its commit point is {status.commit.index} and it has applied"
+            f" entries up to {status.applied}",
         )
 
 

@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 
 CORRECT: Final = "correct"
-"""Stands for correct nodes in the place of a bug's name: the control group."""
+"""Used instead of a bug's name for the control group, whose nodes are correct."""
 
 SEEDS_PER_HUNT: Final = 100_000
 """Number of seeds reserved for each hunt, so that no two hunts share one."""

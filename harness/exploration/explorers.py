@@ -63,8 +63,8 @@ class Trial:
 class Explorer(ABC):
     """Chooses the plan for each seed.
 
-    ``generation`` is the number of runs after which an explorer learns from them; ``None`` if it
-    never does.  Within a generation the order of the runs does not matter.
+    An explorer learns from its runs in batches of ``generation`` runs; ``None`` means that it never
+    learns.  Within a generation the order of the runs does not matter.
     """
 
     generation: ClassVar[int | None] = None

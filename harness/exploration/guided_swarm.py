@@ -48,7 +48,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSFER: ("transfer-leadership",),
     Need.RETRIES: ("weather", "slow", "kill"),
 }
-"""The kinds of faults that bring about each condition that triggers bugs (``Need``)."""
+"""Maps each ``Need`` (a condition that triggers bugs) to the kinds of faults that cause it."""
 ENTRIES_BYTES_MAX: Final = 1_000
 """The size limit that ``narrow`` sets for a batch of entries; a few seconds of writes exceed it."""
 QUIET_HZ: Final = 5.0
@@ -58,7 +58,7 @@ Most log entries then come from elections and membership changes, and it takes a
 next write repairs a wrong entry.
 """
 OVERLAPPING: Final = 3
-"""The number of faults that may hold at once when a bug needs overlapping faults."""
+"""The limit on simultaneous faults when a bug needs overlapping faults."""
 COMPACTING: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
 """The settings that ``compacting`` draws."""
 SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
@@ -78,7 +78,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
     Need.RETRIES: {"retries": "exactly-once"},
     Need.EMPTY: {"empty-percent": 30},
 }
-"""The options of the workload and its clients that bring about each ``Need``."""
+"""The options of the workload and its clients that meet each ``Need``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,7 +88,7 @@ class Draft:
     Attributes:
         rare: The probability of an unusual event, such as a long delay, per message and node start.
         forwarding: True if clients let any node forward their writes to the leader.
-        at_once: The number of faults that may hold at once.
+        at_once: The number of faults that may be active at the same time.
     """
 
     config: RunOptions

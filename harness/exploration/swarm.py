@@ -50,8 +50,10 @@ ELECTIONS_MS: Final = (100, 100, 200, 300, 500, 1000, 1000, 2000)
 Small ones allow many elections in a second, and faults that are no longer than an election.
 """
 BRISK_BELOW_MS: Final = 300
-"""The time-out, in ms, below which runs are shorter: the same number of elections takes fewer
-seconds, and each second costs more to simulate."""
+"""Runs whose election time-out is below this many milliseconds are made shorter.
+
+They need fewer seconds for the same number of elections, and each second costs more to simulate.
+"""
 _UNSAFE_FOR_LEASES: Final = frozenset(
     kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
 )

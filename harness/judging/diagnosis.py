@@ -1,4 +1,4 @@
-"""Say what is known about the cause of a violation: what a node missed, and which fault held.
+"""Diagnose the cause of a violation: what a node missed, and which fault was active.
 
 Pure.  A diagnosis is only made where the traces of the nodes prove it, and it is about the same
 answer or event as the anomaly's headline.  Nodes of users' own systems write no traces; for them,
@@ -105,7 +105,7 @@ class Diagnosis:
     """Explains the anomalies of one run.
 
     Args:
-        history: The operations, and the faults that nodes suffered.
+        history: The operations, and the faults that took effect.
         traces: The events of every node; their times are on the clock of the history.
         writes: The index in ``history`` of each write request, by client and sequence number.
         attempts: The requests that clients sent for each operation, in order of time.
@@ -140,9 +140,9 @@ class Diagnosis:
     def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
         """Return ``verdict`` with a diagnosis for each anomaly that has one.
 
-        ``first`` is the first anomaly of the run.  If traces show it, its diagnosis may name other
-        nodes, an earlier moment and a more exact rule.  Later anomalies may be mere consequences,
-        and must not move ahead of it.
+        ``first`` is the first anomaly of the run.  Only its diagnosis may blame other nodes, an
+        earlier moment and a more exact rule, if the traces prove them.  Later anomalies may be mere
+        consequences, so they must not be dated before it.
         """
         if not isinstance(verdict, Invalid):
             return verdict
@@ -303,7 +303,7 @@ class Diagnosis:
                         and asked.departed <= event.at <= again.departed
                     ):
                         return Found(
-                            f"{asked.node} was asked for {_named(added[0], acts)}, and {node} then"
+                            f"{asked.node} received {_named(added[0], acts)}, and {node} then"
                             f' executed entry {event.index} for "{event.client}", which is not a'
                             " client's name; so it did not recognize the client's next attempt",
                             (asked.node,),

@@ -29,7 +29,7 @@ class Promises:
     """Bounds that a cluster promises to keep; ``None`` means that there is no bound to judge by.
 
     Attributes:
-        patience: The time that nodes that no fault disturbs may take to elect a leader, to step
+        patience: The time that undisturbed nodes may take to elect a leader, to step
             down as an isolated leader, and to commit an entry.
         backlog_max: The number of uncommitted entries of its own term that a leader may hold.
     """

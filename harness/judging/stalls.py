@@ -14,7 +14,7 @@ STAND: Final = "a node that hears of no leader for an election time-out stands f
 MAJORITY: Final = "a node needs the votes of only a majority to begin an election and to win it"
 MATCH: Final = "a source that has the puller's last entry sends the entries after it"
 ROLL_BACK: Final = "a follower drops entries that differ from a log which ends in a later term"
-ANSWER: Final = "a source gets an answer through to each pull, unless a fault prevents it"
+ANSWER: Final = "a source's answer to a pull reaches the puller, unless a fault prevents it"
 GIVE_UP: Final = "a follower gives up a pull that is not answered in time, and asks again"
 NO_CIRCLE: Final = "a node never pulls from a node that pulls from it"
 
@@ -83,7 +83,7 @@ def _votes(
 def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, until: int) -> Found:
     """Say why the first of ``nodes`` that lacks entries of ``leader`` did not get them.
 
-    No fault held from ``healed`` to ``until``.
+    No fault was active from ``healed`` to ``until``.
     """
     followers = [node for node in nodes if node != leader and run.life.logs.get(node)]
     for node in followers:
@@ -144,7 +144,7 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
 
 
 def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
-    """Say that ``node`` neither got entries from a source that was ahead, nor gave it up."""
+    """Say that ``node`` got no entries from a source that was ahead, yet kept waiting for it."""
     source, (index, term) = run.source(node, until), run.last_entry(node, until)
     ahead = [p.at for p in run.life.logs.get(source, ()) if p.value[::-1] > (term, index)]
     if not ahead:
@@ -162,8 +162,8 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
     if run.events(node, PullFailed, since, until) or any(s.index > index for s in snapshots):
         return NOTHING
     return Found(
-        f"{node} has got no entry from {source} since {seconds(since)}, although {source} has newer"
-        " ones, and it has never given up its pull",
+        f"{node} has received no entry from {source} since {seconds(since)}, although {source} has"
+        f" newer ones; {node} never timed out its pull",
         (node,),
         since,
         GIVE_UP,
@@ -173,7 +173,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
 def circle(run: Traced, node: str, since: int, at: int) -> Found:
     """Say that ``node`` and others pulled from each other for the last quarter of [since, at].
 
-    Correct nodes close such a circle for a moment, when their news of each other is old.
+    Correct nodes may form such a cycle briefly, when their gossip about each other is stale.
     """
     path = [node]
     while (source := run.source(path[-1], at)) and source not in path:

@@ -165,12 +165,12 @@ class Surroundings:
         lost = self._latest(Effect.FORGETS, node, at)
         if lost and not self._run.last_entry(node, at)[0]:
             return (
-                f"the test took the data of {node} ({lost}); a correct node notices that,"
+                f"the test destroyed data of {node} ({lost}); a correct node notices that,"
                 " and neither votes nor counts until the others have brought it up to date"
             )
         since = max((b.at for b in self._life.boots if b.node == node and b.at < at), default=0)
         told = [
-            f"{node} went on calling its writes durable during {fault.kind}"
+            f"{node} kept reporting its writes as durable during {fault.kind}"
             f" ({seconds(fault.began)} to {seconds(fault.ended)})"
             for fault in self._hits(Effect.HINDERS_DISK, node, since, at)
             if fault.kind in {"read-only-disk", "fail-sync"}
@@ -268,7 +268,7 @@ class Surroundings:
 
 
 def _suffered(fault: FaultWindow, node: str) -> str:
-    """Say what ``fault`` did to ``node`` while it held; "" if nothing that matters here."""
+    """Say that ``fault`` cut off or paused ``node``, or shifted its clock; "" if it did not."""
     cuts = cuts_in(fault.detail)
     deaf = {link.source for link in cuts if link.target == node}
     mute = {link.target for link in cuts if link.source == node}

@@ -1,4 +1,4 @@
-"""Answer questions about the traces of a run, and hold the diagnosis that follows from them."""
+"""Query the traces of a run (``Traced``), and represent a diagnosis (``Found``)."""
 
 from __future__ import annotations
 
@@ -22,8 +22,9 @@ E = TypeVar("E", bound=NodeEvent)
 class Found(NamedTuple):
     """A diagnosis: a sentence that says what went wrong (no full stop), and the nodes to blame.
 
-    ``at`` is when they went wrong, if that was before it showed.  ``rule`` is the rule of the
-    protocol that they broke, if it is more exact than the rule of the anomaly's kind.
+    ``at`` is when they went wrong, if that was before the violation became visible.  ``rule`` is
+    the rule of the protocol that they broke, if it is more exact than the rule of the anomaly's
+    kind.
     """
 
     said: str = ""
@@ -92,7 +93,7 @@ def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
 
 
 def last_change(points: Sequence[Point[T]], at: int) -> int:
-    """Return when the value that holds at ``at`` began to hold; 0 before the first point."""
+    """Return the time of the last point at or before ``at``; 0 if there is none."""
     return max((point.at for point in points if point.at <= at), default=0)
 
 

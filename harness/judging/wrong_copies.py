@@ -1,7 +1,7 @@
 """Find who made a node's log, commit point, voters or snapshot go wrong.
 
-The node on which a violation shows has often only believed another one.  Each function returns
-``NOTHING`` unless the traces prove its diagnosis.
+The node on which a violation shows has often only copied bad data from another node.  Each function
+returns ``NOTHING`` unless the traces prove its diagnosis.
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.op import FOREVER
 
 COMPARE: Final = "a source that lacks the puller's last entry says so, and sends nothing else"
-OWN_BRANCH: Final = "a follower takes a commit point from gossip only if its log ends in that term"
+OWN_BRANCH: Final = (
+    "a follower adopts a gossiped commit point only if its log ends in the same term"
+)
 FOLLOW_COMMIT: Final = "a follower commits only entries that a leader has committed"
 VOTERS: Final = "a node counts the voters that its log names, also after a restart or a snapshot"
 
@@ -38,7 +40,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
     index, term, teller = commit.index, commit.term, commit.learned_from
     if teller in run.traces and not _appended(run, teller, index, term):
         theirs = run.log(teller, at).get(index)
-        has = f", but one of term {theirs}" if theirs not in {None, term} else ""
+        has = f" (its entry {index} is of term {theirs})" if theirs not in {None, term} else ""
         return Found(
             f"{teller} answered a pull of {node} as if their logs matched, and so passed on its"
             f" commit point; {teller} never had entry {index} of term {term}{has}",
@@ -49,7 +51,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
     rival = next((e for e in applied if e.index == index and e.term != term), None)
     if teller == "gossip" and rival is not None:
         return Found(
-            f"the entry {index} that was committed is of term {rival.term}; {node} heard a commit"
+            f"the committed entry {index} is of term {rival.term}; {node} heard a commit"
             " point by gossip, and applied it to its own log, which differs",
             rule=OWN_BRANCH,
         )
@@ -64,7 +66,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_entry(run: Traced, node: str, at: int) -> Found:
-    """Say that the entry that ``node`` appended at ``at`` continues another log at its source."""
+    """Say that ``node`` appended an entry at ``at`` from a source whose log did not match."""
     for entry in run.events(node, Appended, at, at)[:1]:
         source, index = _source_of(run, node, entry), entry.index - 1
         sent = _appended(run, source, entry.index, entry.term)
@@ -75,7 +77,7 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
         if None not in {own, theirs} and own != theirs:
             return Found(
                 f"{source} sent entry {entry.index} to {node} as if their logs matched, but its"
-                f" entry {index} is of term {theirs}, and that of {node} of term {own}",
+                f" entry {index} is of term {theirs}, while {node}'s is of term {own}",
                 (source,),
                 rule=COMPARE,
             )
@@ -83,7 +85,7 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Found:
-    """Say where one of ``nodes`` got other voters than its log names: in a restart or snapshot."""
+    """Say which restart or snapshot gave one of ``nodes`` voters that differ from its log's."""
     named = {
         (entry.index, entry.term): change.voters
         for trace in run.traces.values()
@@ -136,7 +138,7 @@ def _voters_from(
 
 
 def odd_snapshot(run: Traced, node: str, at: int) -> Found:
-    """Name the one node whose snapshot differs, if ``node`` took one of the same log at ``at``."""
+    """Name the one node that disagrees with the rest on the snapshot ``node`` took at ``at``."""
     for own in run.events(node, SnapshotTaken, at, at)[:1]:
         takers: dict[int, set[str]] = {}
         for other in run.traces:

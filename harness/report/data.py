@@ -66,7 +66,7 @@ class AnomalySpan:
 
 
 def numbered(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
-    """Yield each fault with the number that the terminal and the log give it, or its position."""
+    """Yield each fault with its number in the journal or, if it has none, its position."""
     for position, fault in enumerate(faults, start=1):
         yield position if fault.number is None else fault.number, fault
 

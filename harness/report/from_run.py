@@ -79,7 +79,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
         analysis = _diagnosed(analysis, talk)
     # A bug in drawing must never spoil a run (see ``render``); the rest of the page is still made.
     except Exception as error:  # noqa: BLE001
-        remark = f"Not known: {type(error).__name__}: {visible(str(error))}"
+        remark = f"Messages could not be collected: {type(error).__name__}: {visible(str(error))}"
         talk = Communication(messages=Messages(arrows=(), remark=remark))
     else:
         unsaved = _save(store, run, analysis)

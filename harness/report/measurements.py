@@ -98,9 +98,9 @@ class Series:
 
     Attributes:
         width_ns: The width of a bucket.
-        rates: Operations per second that were acknowledged, failed, and are indeterminate: one row
-            each.  In the last bucket they are relative to the part that the run covers, but to at
-            least half of the bucket, or else a single call would make a peak.
+        rates: Operations per second, in three rows: ok, failed and indeterminate.  The run may end
+            inside the last bucket, whose counts are then divided by the elapsed time, or by half
+            the width if that is more, so that a single call does not make a peak.
         quantiles_ns: One row for each of ``QUANTILES``; ``None`` where nothing was acknowledged.
     """
 

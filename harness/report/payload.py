@@ -41,7 +41,7 @@ TIMELINE_OPS_MAX: Final = 100_000
 """The number of operations drawn one by one; rates and quantiles are always made from all."""
 
 ROWS_MAX: Final = 40
-"""The number of clients that can be seen at a glance, each on a row."""
+"""The number of timeline rows, one for each client, that can be seen at a glance."""
 
 UNKNOWN: Final = -1
 """Stands for the latency of an operation without an answer, and for a missing text or moment."""
@@ -328,7 +328,7 @@ def cluster_payload(
 def _down(
     node: str, cluster: ClusterLife, faults: Sequence[FaultWindow], end: int
 ) -> Iterator[tuple[int, int, str]]:
-    """Yield from when to when a node was down, and the reason that it recorded, if any.
+    """Yield the start and end of each outage of a node, and the reason it recorded, if any.
 
     A killed node records no end.  It counts as down since the latest fault that hit it before its
     next start, or else since its last event.

@@ -1,8 +1,8 @@
 """A SQLite table of the run store, in which hundreds of thousands of runs can be searched.
 
-The run directories are the only source, and only ``refresh`` writes the table.  So nobody who
-makes, judges or deletes runs needs to know of it, and it can be deleted at any time.  A folder is
-read again only if its modification time has changed; ``RunStore.judged`` changes that on purpose.
+The run directories are the only source, and only ``refresh`` writes the table.  So code that makes,
+judges or deletes runs can ignore the table, and it can be deleted at any time.  A folder is read
+again only if its modification time has changed; ``RunStore.judged`` changes that on purpose.
 """
 
 from __future__ import annotations

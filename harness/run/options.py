@@ -17,7 +17,7 @@ from msgspec import NODEFAULT, Struct, structs
 from hearsay.harness.seeds import derive
 
 ALL: Final = "all"
-"""Given in place of kinds of faults: every kind that the system can suffer."""
+"""The value of ``--faults`` that stands for every kind that the system supports."""
 
 GivenOptions: TypeAlias = Mapping[str, Any]
 """The options that somebody has set, by their field of ``RunOptions``.
@@ -149,7 +149,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             help="Seconds for which clients work and faults are injected.", name="time", unit=" s"
         ),
     ] = 30.0
-    concurrency: Annotated[int, RunOption(help="Number of clients that work at once.")] = 10
+    concurrency: Annotated[int, RunOption(help="Number of concurrent clients.")] = 10
     rate_hz: Annotated[
         float,
         RunOption(

@@ -1,7 +1,7 @@
 """Store digests of all traces when a run ends, to notice traces that change later.
 
-A trace that lost its middle or end would look like that of a quiet node, or of a wrong one: the
-events do not say how many there were.
+A trace that lost its middle or end would look like the trace of an idle or a buggy node, because
+nothing in a trace says how many events it should have.
 """
 
 from __future__ import annotations

@@ -191,7 +191,7 @@ class RunStore:
         return moved
 
     def forget(self, run: RunDirectory) -> None:
-        """Delete a run.  Links that led to it lead to the newest run that is left, if any."""
+        """Delete a run.  Point links to it at the newest remaining run, if there is one."""
         shutil.rmtree(run.path, ignore_errors=True)
         for name in (LATEST, LATEST_FAILED):
             link = self.root / name
@@ -245,7 +245,7 @@ class RunStore:
 
 
 def _require_room(folder: Path) -> None:
-    """Raise ``EnvironmentFailure`` if the disk is full, since a run would notice that late."""
+    """Raise ``EnvironmentFailure`` now if the disk is nearly full, rather than in mid-run."""
     free = shutil.disk_usage(folder).free
     if free < FREE_MIN:
         raise EnvironmentFailure(

@@ -298,7 +298,7 @@ class Shrinking:
         any(self.fails(plan) for plan in simpler.fewer_workers(self.best))
 
     def _drop_steps(self) -> None:
-        """Try to drop each step by itself, with other seeds, too."""
+        """Try to drop one step at a time; try each result with other seeds, too."""
 
         def shorter(plan: Plan) -> Iterator[Plan]:
             calls, faults = simpler.calls_of(plan), simpler.faults_of(plan)

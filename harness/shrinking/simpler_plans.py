@@ -295,7 +295,7 @@ STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
 def calmer(plan: Plan) -> Iterator[Plan]:
     """Yield plans with steadier links, disks or clocks, or with default options for clients.
 
-    The first plan makes most of these changes at once; each later plan makes one.
+    The first plan makes most of these changes together; each later plan makes one.
     """
     world, config = plan.world, plan.config
     calm = WorldOptions(nodes=world.nodes, node=world.node, network=STEADY, disk=_steady(world))

@@ -52,16 +52,16 @@ class RunningSystem(SystemUnderTest, Protocol):
         """Say which link does not work; return ``None`` if all of them do."""
 
     async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
-        """Wait until the system is at rest; call it when no fault holds any more.
+        """Wait until the system is at rest; call it after all faults are healed.
 
         Returns:
-            Three things: whether it came to rest within ``seconds``; its state in words, or what
-            keeps it from resting; and in the latter case which nodes wait for which.
+            Whether it came to rest within ``seconds``; a description of its state, or of the
+            obstacle; and, if it is not at rest, what each node is waiting for.
         """
 
 
 async def all_of(works: Iterable[Coroutine[Any, Any, None]]) -> None:
-    """Run all coroutines at once and wait for all of them; then raise the first error, if any."""
+    """Run the coroutines concurrently until all have ended; then raise the first error, if any."""
     results = await asyncio.gather(*works, return_exceptions=True)
     for result in results:
         if isinstance(result, BaseException):

@@ -25,7 +25,7 @@ class Proxied:
         return self._hides_calls if isinstance(condition, CallCondition) else None
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
-        """Let ``condition`` hold on ``links`` from now on.
+        """Apply ``condition`` to ``links`` until it is lifted.
 
         Raises:
             CannotBite: The links are between nodes, and no node has ever used such a link.

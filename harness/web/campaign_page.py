@@ -64,7 +64,7 @@ def sentence(summary: Summary) -> str:
 def _self_test(canary: CanarySummary | None) -> str:
     """Say whether the campaign noticed a planted bug; if not, its valid runs mean nothing."""
     if canary is None:
-        return "There was no self-test: no planted bug shows that this campaign can find one."
+        return "There was no self-test: no bug was planted to prove that the campaign finds bugs."
     if canary.caught:
         return f"Self-test passed: the planted bug {canary.bug} was found in run {canary.runs}."
     runs = counted(canary.runs, "run")

@@ -108,7 +108,7 @@ def page_of(run: RunDirectory) -> RunPage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ComparisonRow:
-    """One property of two runs.  ``differs`` tells whether the difference means something."""
+    """One property of two runs.  ``differs`` is true if they differ in a way that matters."""
 
     name: str
     left: str

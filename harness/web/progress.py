@@ -36,7 +36,7 @@ SILENCE_MAX_S: Final = 60.0
 
 EVENTS_MAX: Final = 40
 SECONDS_MAX: Final = 120
-"""The number of answers per second is reported for this many of the latest seconds."""
+"""The rate of answers is reported for this many of the most recent seconds."""
 
 _BYTES_AT_ONCE: Final = 4 << 20
 
@@ -49,7 +49,8 @@ class Progress(Struct, frozen=True, kw_only=True):
         ok, failed, unknown: The number of operations with each outcome.
         leader: The node that was elected last, with its term; empty if no trace shows an election.
         faults: The faults that are active now.
-        seconds: The number of answers in each of the latest seconds, and whether a fault held.
+        seconds: The number of answers in each of the latest seconds, and whether a fault was
+            active.
         events: The latest faults and notes in words, the newest last.
         judged: True if the verdict is stored, so that nothing more will come.
     """

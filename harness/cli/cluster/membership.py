@@ -198,7 +198,7 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
 
 
 async def _refuse_a_lost_disk(node: NodeId, administrator: Administrator) -> None:
-    """Refuse to start a member that lost its data, and with them its votes (PROTOCOL D12)."""
+    """Refuse to start a member that lost its data and so forgot its votes (PROTOCOL D12)."""
     if node in (await administrator.membership(ASK_TIMEOUT_S)).members:
         raise BadInput(
             f"{node} is a member, but its data are lost; remove it first:"

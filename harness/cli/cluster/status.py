@@ -134,7 +134,7 @@ def status_table(statuses: Statuses) -> Table:
     """Return a table with one row for each node.
 
     The lag of a node is the number of entries that the longest log has and the node has not
-    applied.  The node with that log also says who is a learner and who has left the cluster.
+    applied.  Learners and removed nodes are marked according to the node with that log.
     """
     # Without a box ten columns fit into 80 characters.
     table = Table(box=None, padding=(0, 2, 0, 0))

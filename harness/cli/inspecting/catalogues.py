@@ -77,14 +77,16 @@ def _show_fault(kind: str, *, as_json: bool) -> ExitCode:
         print(json.dumps(_fault_json(kind), indent=2))
         return ExitCode.VALID
     print(f"{kind}: {FAULT_KINDS[kind].summary}.")
-    print(f"\n{_systems(kind).capitalize()} can get it. A run with --faults {kind} draws from:\n")
+    print(
+        f"\nIt works on {_systems(kind)}. A run with --faults {kind} picks from these variants:\n"
+    )
     for variant in variants_of(kind, FIVE):
         print(f"  {variant.describe()}")
     return ExitCode.VALID
 
 
 def _systems(kind: str) -> str:
-    """Return which systems can suffer faults of ``kind``."""
+    """Return which systems support faults of ``kind``."""
     if kind in (*ANY_CLOCK, *ANY_LINES, *ANY_FILES):
         return "some systems"
     return "any system" if kind in ANY_SYSTEM else "Hearsay's cluster"

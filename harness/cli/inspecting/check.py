@@ -87,11 +87,11 @@ class FileOptions:
     typed: tuple[str, ...] = ()
 
     def require_none(self, target: str) -> None:
-        """Raise ``BadInput`` if ``target`` is no file, but an option for files was typed."""
+        """Raise ``BadInput`` if ``target`` is not a file, but an option for files was typed."""
         if foreign := [option for option in self.typed if option not in OPTIONS_FOR_RUNS]:
             raise BadInput(
                 f"{foreign[0]}: needs a file, and there is no file {target}; a run is judged by its"
-                " own options, so check its file journal.jsonl to judge it in another way"
+                " stored options; to use other options, check the run's journal.jsonl as a file"
             )
 
 
@@ -256,7 +256,7 @@ def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], exp
 def _remarks(
     verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_told: bool
 ) -> list[str]:
-    """Return what may have misled the checkers, unless the verdict is valid."""
+    """Return hints about what may have misled the checkers; none if the verdict is valid."""
     if isinstance(combine(verdicts.values()), Valid):
         return []
     hint = "" if is_beginning_told else _beginning_hint(reading.history)

@@ -260,7 +260,7 @@ def faults(
 ) -> None:
     """List the kinds of faults, or describe one of them.
 
-    The list says which systems can suffer them.
+    The list says which systems support each kind.
     """
     from hearsay.harness.cli.inspecting.catalogues import show_faults
 
@@ -395,7 +395,7 @@ def serve(
 ) -> None:
     """Show all runs in the browser, on this machine only.
 
-    The pages search and compare runs, open reports, logs and traces, and follow a run under way.
+    You can search and compare runs, open reports, logs and traces, and watch a run in progress.
     """
     from hearsay.harness.cli.inspecting.serve import serve_store
 

@@ -25,7 +25,7 @@ from hearsay.harness.wall_clock import deadline_after
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 
 CHECK_SECONDS: Final = 60.0
-"""The time limit for finding violations, which decide which messages are exported."""
+"""The time limit for finding violations; the messages nearest to them are exported."""
 
 STANDARD_OUTPUT: Final = "-"
 

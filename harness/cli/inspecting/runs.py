@@ -161,7 +161,7 @@ def _require_names(which: RunFilter, index: RunIndex) -> None:
 
 
 def warn_if_large(store: Path, console: Console) -> None:
-    """Print how to delete runs, if they take much room."""
+    """Print how to delete runs, if they use a lot of disk space."""
     with suppress(EnvironmentFailure), closing(RunIndex(store)) as index:
         index.refresh()
         if hint := _hint(store, index.size()):

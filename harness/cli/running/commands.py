@@ -84,7 +84,7 @@ def simulate(
     seeds: Annotated[
         str,
         typer.Option(
-            help="Range of seeds, A..B, or one seed; options that are not given are drawn from it."
+            help="Range of seeds, A..B, or one seed; each seed chooses the options you omit."
         ),
     ] = "0..99",
     jobs: JobsOption = 0,
@@ -188,7 +188,7 @@ def explore(
     crashes: Annotated[
         int,
         typer.Option(
-            help="Let crashes lose data that is not on disk: 0 means never, 1 or more at any step."
+            help="Check at every step that a crash would lose no written data: 1 on, 0 off."
         ),
     ] = 1,
     bug: Annotated[
@@ -271,7 +271,7 @@ def replay(
     until: Annotated[
         float | None,
         typer.Option(
-            help="Repeat a simulated run only for this many seconds of its own time, then try many "
+            help="Repeat a simulated run up to this virtual time, in seconds, then try many "
             "ways in which it could have gone on."
         ),
     ] = None,
@@ -292,8 +292,9 @@ def replay(
     and faults, but with new timing.
 
     --until lets a simulated run go on differently from that moment, once for each seed: with the
-    same planned faults, but other calls, delays, losses, elections and victims. That shows how
-    close a good run was to a bad one. Each future takes as long to compute as the whole run.
+    same planned faults, but other calls, delays, losses, elections and fault targets. That shows
+    how close a valid run came to failing. Each continuation (a "future") takes as long to compute
+    as the whole run.
     """
     if until is not None or then is not None:
         from hearsay.harness.cli.running.futures import try_futures

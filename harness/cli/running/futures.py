@@ -76,7 +76,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     again = simulate(plan)
     if _nanos(until_s) >= again.time:
         raise BadInput(
-            f"--until: {run.path} is over after {again.time / 1e9:.3f} s; choose an earlier time"
+            f"--until: {run.path} ends after {again.time / 1e9:.3f} s; choose an earlier time"
         )
     if read_journal(run.journal).events != tuple(again.events):
         console.print(
@@ -115,7 +115,7 @@ def _summary(until_s: float, tally: SeedTotals) -> str:
     failing, inconclusive = tally.verdicts["invalid"], tally.verdicts["inconclusive"]
     findings = ", ".join(f"{label} {count:,}" for label, count in tally.findings.most_common())
     return (
-        f"{failing:,} of {len(tally.seeds):,} futures from {until_s:g} s on fail"
+        f"{failing:,} of {len(tally.seeds):,} futures that branch off at {until_s:g} s fail"
         + (f": {findings}" if findings else "")
         + (f"; {inconclusive:,} are inconclusive" if inconclusive else "")
     )

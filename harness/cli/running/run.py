@@ -99,7 +99,7 @@ def make_runs(
 
 
 def _opened(report: Path) -> bool:
-    """Open ``report`` in a browser, and return whether there is one."""
+    """Open ``report`` in a browser, and return whether a browser was found."""
     # The browser inherits standard output, where its remarks would spoil the JSON.
     sys.stdout.flush()
     output = os.dup(1)

@@ -86,7 +86,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     """Hunt the chosen bugs and print a table.  Runs of live clusters are kept in ``store``.
 
     Return ``INVALID`` if random search missed a bug that it usually finds, if a directed schedule
-    did not reveal its bug, or if correct nodes were accused.
+    did not reveal its bug, or if a checker raised a false alarm on correct nodes.
     """
     chosen.check()
     console = Terminal(soft_wrap=False)
@@ -114,7 +114,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
 
 
 def _follow(bug: str) -> bool:
-    """Return whether the directed schedule of ``bug`` reveals it, and accuses no correct nodes."""
+    """Return whether the directed schedule of ``bug`` reveals it, and passes on correct nodes."""
     try:
         schedule = (TRANSCRIPTS / f"{bug}.txt").read_text()
     except OSError as error:

@@ -40,7 +40,7 @@ def hunt_live(
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
     Return the rows of the table, and ``INVALID`` if a bug that live clusters can show was missed,
-    or if correct nodes were accused.  Raises the same errors as ``run_live``.
+    or if a checker raised a false alarm on correct nodes.  Raises the same errors as ``run_live``.
     """
     rows: list[LiveRow] = []
     for bug in bugs:

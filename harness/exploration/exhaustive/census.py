@@ -1,8 +1,9 @@
 """The state of a whole cluster between two search steps (conversations), without node names.
 
-Only a leader's state refers to other nodes: it holds the latest report of each. Here a report is
-stored with the node that sent it, under the leader's term, which identifies the leader. So a
-cluster is a multiset of node states, and clusters that differ only in their names are equal.
+Only a leader's state refers to other nodes: it has each node's latest reported log position. Here
+that report is stored with the node that sent it, under the leader's term, which identifies the
+leader. So a cluster is a multiset of node states, and clusters that differ only in their names are
+equal.
 """
 
 from __future__ import annotations

@@ -282,7 +282,7 @@ class Participant:
 
 
 class _Disk:
-    """A disk that writes at once."""
+    """A disk whose writes complete immediately."""
 
     def __init__(self, state: DurableState) -> None:
         self._state = state

@@ -80,7 +80,7 @@ def told(step: Conversation) -> str:
         case Opening.TIME_OUT:
             return f"{first} leads, and hears from nobody for a long time"
         case Opening.VOTE:
-            return f"what {first} asked as a candidate reaches {company} only now"
+            return f"the delayed vote requests of {first} reach {company}"
         case Opening.CALL:
             return f"{first} and {company} can hear each other"
         case Opening.WRITE:

@@ -69,7 +69,7 @@ class Explored:
     Attributes:
         states: The number of different states that it saw.
         conversations: The number of different conversations that were held.
-        steps: It saw every schedule with at most this many steps.
+        steps: The search has tried every schedule with at most this many steps.
         complete: True if the search is exhaustive: longer schedules reach no new state.
         broken: The rule that it found broken, or "".
         schedule: A shortest schedule that breaks it.

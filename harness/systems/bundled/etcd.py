@@ -1,7 +1,7 @@
 """etcd: a cluster that keeps small values, and promises linearizability.
 
-Any number of nodes, and no driver; workloads with reads, writes, transactions, locks and watches.
-The setting reads=serializable makes nodes answer from local state (try --option clients=roaming);
+It takes any number of nodes, needs no driver, and supports reads, writes, transactions, locks and
+watches.  With reads=serializable, nodes answer from local state (try --option clients=roaming);
 lease=2 ends a lock after two seconds, whatever its owner does (try --option hold-ms=5000).
 """
 

@@ -2,9 +2,9 @@
 
     hearsay run --system mariadb --faults none
 
-Workloads with reads, writes and transactions.  The default is repeatable
-read, as in MariaDB itself.  It is judged as snapshot isolation, which is what repeatable read means
-where transactions read from snapshots; isolation=serializable keeps what it promises.
+It supports workloads with reads, writes and transactions.  The default isolation is repeatable
+read, as in MariaDB itself.  That level is judged as snapshot isolation, because its transactions
+read from snapshots.  With the setting isolation=serializable, MariaDB keeps its promise.
 """
 
 from typing import Literal

@@ -1,12 +1,12 @@
-"""PostgreSQL: one node, or a primary with replicas; it keeps what each isolation level promises.
+"""PostgreSQL: one node, or a primary with replicas; each isolation level keeps its promise.
 
     hearsay run --system postgres --faults kill
 
-The first of several nodes is the primary, and the others follow it.  Workloads with reads, writes
-and transactions.  Repeatable read is snapshot isolation here, so it allows write skew:
---consistency-model serializable shows it.
+The first of several nodes is the primary, and the others follow it.  It supports workloads with
+reads, writes and transactions.  Repeatable read is snapshot isolation here, so it allows write
+skew: --consistency-model serializable shows it.
 
-The setting reads=replica makes each node execute the transactions that only read.  Replicas are
+The setting reads=replica lets replicas execute read-only transactions.  Replicas are
 behind the primary, so their answers may be stale.
 """
 

@@ -2,7 +2,7 @@
 
     hearsay run --system redis --workload set-full --faults partition
 
-Three nodes or more, each a Redis and a Sentinel; workloads with reads, writes, appends and
+It needs at least three nodes, each a Redis and a Sentinel, and supports reads, writes, appends and
 additions.  Replicas refuse all calls, so that clients see masters only.  The setting copies=1 lets
 a master take a write only while another node follows it, so fewer writes are lost.
 """

@@ -1,1 +1,1 @@
-"""Run our own cluster: real processes, their clients, and the faults that they can suffer."""
+"""Run our own cluster: real processes, their clients, and the faults injected into them."""

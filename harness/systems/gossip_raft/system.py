@@ -237,8 +237,8 @@ class LiveSystem(Proxied, MachineFaults):
         """Wait until one node leads and all have the same log, committed and applied.
 
         Returns:
-            Three things: whether that happened within ``seconds``; the state of the cluster in
-            words, or what is missing; and in the latter case which nodes wait for which.
+            Whether that happened within ``seconds``; a description of the cluster's state, or of
+            the obstacle; and, if it is not at rest, what each node is waiting for.
         """
         over = deadline_after(seconds)
         while True:

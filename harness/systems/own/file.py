@@ -56,8 +56,8 @@ def prepare(
         what the system promises.
 
     Raises:
-        BadInput: The system cannot be loaded, is incomplete, or cannot suffer a planned fault; or
-            what it promises does not fit the workload.
+        BadInput: The system cannot be loaded, is incomplete, or does not support a planned fault;
+            or what it promises does not fit the workload.
     """
     if config.system is None:
         return None, config

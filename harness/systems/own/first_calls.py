@@ -24,14 +24,14 @@ class FirstCalls:
     def problem(self, *, at_least: int = FIRST_CALLS) -> str | None:
         """Return why the client is broken; ``None`` if that is not certain.
 
-        It is certain when ``at_least`` calls have ended, all of them by mistakes.
+        It is certain when ``at_least`` calls have ended, each with an error in the client's code.
         """
         if self._is_over or len(self._mistakes) < at_least:
             return None
         count, first = len(self._mistakes), self._mistakes[0]
         if all(mistake.startswith(NotImplementedError.__name__) for mistake in self._mistakes):
             return (
-                "the client cannot make the calls of this workload; 'hearsay workloads' lists"
-                f" others: {first}"
+                "the client cannot make the calls of this workload ('hearsay workloads' lists"
+                f" others): {first}"
             )
         return f"an error in the client ended each of the first {count} calls: {first}"

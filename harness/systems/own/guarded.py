@@ -68,7 +68,7 @@ class GuardedSystem:
         if (problem := self._first.problem(at_least=1)) is not None:
             self.blame(problem)
         if (where := await self._loop.close()) is not None:
-            self.blame(f"your code does not stop; it still runs {where}")
+            self.blame(f"your code did not stop when the run ended; it is at {where}")
 
     def check(self) -> None:
         """Raise ``UserCodeFailed`` if the user's code is wrong and no call was answered.

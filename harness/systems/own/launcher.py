@@ -6,8 +6,8 @@
 This process itself becomes the program (``exec``), so that its process ID is the program's.  The
 guard is a process outside the program's tree.  It reports on stdout when the port accepts
 connections.  When the program or the harness ends, it kills every process that the program has
-started, whatever session, parent or user that process has by then.  The end of the guard closes
-stdout, which means that nothing of the node is left.
+started, whatever session, parent or user that process has by then.  The guard then exits and so
+closes stdout, which signals that no process of the node is left.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ SWEEPS_MAX: Final = 100
 MARK: Final = "HEARSAY_NODE"
 """The environment variable by which the guard recognizes the processes of a node.
 
-They inherit it from the program.  PostgreSQL's processes overwrite their environment, so the
-program's standard input, an empty file in memory, has the same mark as its name.
+They inherit it from the program.  PostgreSQL's processes overwrite their environment, so the mark
+is also the name of the program's standard input, an empty file in memory.
 """
 
 

@@ -53,7 +53,7 @@ LOOK_INTERVAL_S: Final = 0.25
 
 CONNECT_MAX_S: Final = 2.0
 SILENCE_MAX_S: Final = 5.0
-"""The seconds for which an ended node may accept connections: a user's ``kill`` may be slow."""
+"""Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
 
 READY_MAX_S: Final = 60.0
 """The time, in seconds, that a node may take from accepting connections to being ready."""
@@ -66,7 +66,7 @@ CLASH: Final = "libfaketime: Cannot recover"
 
 
 class OwnSystem(Proxied, Damaged):
-    """A user's system, whose nodes and links can suffer faults."""
+    """A user's system, with the means to inject faults into its nodes and links."""
 
     def __init__(
         self,
@@ -253,7 +253,7 @@ class OwnSystem(Proxied, Damaged):
             while self._runs(self.nodes[0]) and await self._unready(self.nodes[0]) and not over():
                 await pause(POLL_INTERVAL_S)
         if self._recorder is not None:
-            await self._require_library(nodes, LIBRARY, "nothing can disturb the disk of {}")
+            await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
 
     async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
         """Raise ``UnsupportedFault`` if a process of ``nodes`` ignores a preloaded ``library``."""
@@ -558,7 +558,7 @@ class ClockedOwnSystem(OwnSystem):
                 why = "the program does not start with it, because it clashes with jemalloc"
                 raise UnsupportedFault(f"{problem.format(' and '.join(nodes))}: {why}") from failure
             if isinstance(failure.__cause__, NotReady) and not self._is_set_up:
-                hint = "some programs hang with libfaketime, so try a run without faults of clocks"
+                hint = "some programs hang with libfaketime, so try a run without clock faults"
                 raise ProcessFailed(f"{failure}\n{hint}") from failure
             raise
         await self._require_library(nodes, "libfaketime", problem)

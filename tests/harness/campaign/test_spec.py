@@ -153,7 +153,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ("[budget]\nseconds = 0\n" + MATRIX, "2: budget.seconds: 0 is too small"),
         ("[budget]\nminutes = 1\n" + MATRIX, "2: budget.minutes: unknown field"),
         ('canary = "owl"\n' + MATRIX, "1: canary: 'owl' is not one of the bugs that"),
-        ('name = "../up"\n' + MATRIX, "1: name: '../up' is not a name of letters"),
+        ('name = "../up"\n' + MATRIX, "1: name: '../up' may contain only letters"),
     ],
 )
 def test_an_error_names_file_line_and_field(tmp_path: Path, text: str, problem: str) -> None:

@@ -132,7 +132,7 @@ def test_a_refusal_is_not_blamed_while_the_other_voters_are_a_majority() -> None
     statuses = {node: status(node, "pre_candidate", at(1, 4)) for node in (A, B)}
     of_a, *_ = waits(NODES, statuses | {C: status(C, "follower", at(0, 0), recovering=True)})
     assert of_a.awaits == (B,)
-    assert "its own and that of b would be enough; c has lost its disk" in of_a.reason
+    assert "its own vote plus b would be enough; c has lost its disk" in of_a.reason
 
 
 def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None:
@@ -204,7 +204,8 @@ def test_a_cluster_that_does_not_agree_says_who_lacks_what() -> None:
 
     assert said(status(B, "follower", last, leader=A)) is None
     assert said(status(B, "follower", at(1, 4), leader=A)) == (
-        "the log of b ends with entry 4 of term 1, that of a, the leader, with entry 5 of term 2"
+        "the log of b ends with entry 4 of term 1,"
+        " but the log of the leader a with entry 5 of term 2"
     )
     assert said(follower(B, last, A)) == (
         "b does not know that entry 5 of term 2, the last one, is committed"

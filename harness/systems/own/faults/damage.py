@@ -21,9 +21,9 @@ from hearsay.system_under_test.processes.child import Death, describe
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
 REFUSAL_MAX_S: Final = 10.0
-"""The seconds that a node with damaged files may take to be ready; then it counts as refusing."""
+"""A node with damaged files that is not ready after this many seconds has refused to start."""
 STEADY_S: Final = 1.0
-"""The seconds that a node must stay up to count as started: some listen before reading files."""
+"""Seconds that a node must stay up to count as started; it may listen before it reads files."""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 
@@ -58,7 +58,7 @@ class Damaged:
         self._syncs: dict[NodeId, SyncLog] = {}
         self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
-        """Nodes that may end because of their disks, and why they have ended, if they did."""
+        """Nodes that may exit because of a disk fault; the value says why, once one has exited."""
         self._took: dict[NodeId, str] = {}
         """The reaction of each node to the damage to its files, in words."""
 

@@ -1,8 +1,8 @@
 """Make the clocks of a user's nodes wrong with libfaketime, where it is installed.
 
 The library is preloaded into every process of a node.  It keeps reading a file that says how wrong
-the clocks are.  This affects every clock, so even a monotonic clock may go back.  A rate counts
-from the start of the process: if it is imposed later, the clock also jumps.
+the clocks are.  This affects every clock, so even a monotonic clock may go back.  A drift is
+computed from the start of the process, so imposing one later also makes the clock jump.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def who_is_deaf(root: int, library: str) -> str | None:
 
 @dataclass(slots=True, eq=False)
 class _Held:
-    """A condition that holds.
+    """A clock condition that is active.
 
     Attributes:
         condition: The condition as it was imposed.

@@ -1,7 +1,7 @@
 """Damage the files that a user's system names, while their node is not running.
 
-``System.files`` names them.  Hearsay does not know what they contain, so it does only what every
-storage engine must expect of a disk.
+``System.files`` names them.  Hearsay does not know what they contain, so it causes only damage that
+every storage engine must expect from a disk.
 """
 
 from __future__ import annotations
@@ -155,8 +155,8 @@ class NamedFiles:
 
     def _nothing(self) -> Evidence:
         patterns = " or ".join(map(repr, self._patterns))
-        where = f"no file in {self._directory} that matches {patterns}"
-        return Evidence(f"damaged nothing: the node has written to {where}", effect=False)
+        where = f"any file in {self._directory} that matches {patterns}"
+        return Evidence(f"damaged nothing: the node has not written to {where}", effect=False)
 
 
 def _size(path: Path) -> int:

@@ -26,8 +26,8 @@ class Node:
         ports: The numbers of its ports by their names; see ``port``.
         members: The names of all nodes, this one included, each with its addresses; see
             ``address_of``.
-        peers: An address for each other node ("127.0.0.1:4711"), by its name.  These addresses
-            belong to this node alone: if nodes tell each other where they are, use ``address_of``.
+        peers: An address for each other node ("127.0.0.1:4711"), by its name.  Only this node may
+            use these addresses.  If nodes pass addresses on to each other, use ``address_of``.
         directory: The node's own directory, for its data.  It already exists, belongs to
             ``System.user``, and outlives the node's process.
         user: The user that runs the node; ``None`` for the one that runs Hearsay.
@@ -65,8 +65,8 @@ class Node:
     def address_of(self, member: str, port: str | None = None) -> str:
         """Return the shared address of a node: "127.0.0.1:4711", the same for all nodes.
 
-        The address leads through Hearsay's proxies, which find out who connects, so that links can
-        be broken one by one.
+        The address leads through Hearsay's proxies, which detect the connecting node, so that each
+        link can be cut separately.
 
         Args:
             member: The name of any node, this one included.

@@ -1,4 +1,4 @@
-"""Make a call as a series of reads and writes, for databases whose transactions are made of them.
+"""Split a call into single reads and writes, to execute inside a database transaction.
 
 transfer 5 from a to b  ->  read a, read b, write a, write b
 """

@@ -182,8 +182,8 @@ class System(abc.ABC):
         """Return what keeps the system from being at rest, in words, or ``None`` if nothing does.
 
         Hearsay asks this repeatedly before the run and when all faults are healed, and makes the
-        final reads once the system is at rest.  Unless you override it, that is when every node is
-        ready.
+        final reads once the system is at rest.  By default, the system is at rest when every node
+        is ready.
         """
         del nodes
         return None
@@ -193,7 +193,7 @@ class System(abc.ABC):
 
         Override ``start``, ``kill``, ``pause`` and ``resume`` if Hearsay cannot control the nodes
         itself: ``subprocess.run(["docker", "kill", ...])`` is enough.  Without them, a system that
-        runs elsewhere suffers faults of links only.
+        runs elsewhere supports only link faults.
         """
         raise NotImplementedError
 

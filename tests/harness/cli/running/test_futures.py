@@ -36,7 +36,7 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
     here = ("--jobs", "1", "--store", tmp_path)
     done = hearsay_here("replay", run.path.name, "--until", "3.2", "--then", seeds, *here)
     assert done.returncode == ExitCode.INVALID, done
-    assert "1 of 2 futures from 3.2 s on fail: commit rule 1" in done.stdout
+    assert "1 of 2 futures that branch off at 3.2 s fail: commit rule 1" in done.stdout
     (command,) = re.findall("repeat  hearsay (.*)", done.stdout)
     failed = RunStore(tmp_path).find("latest-failed")
 
@@ -53,7 +53,7 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
 def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
     run = stored(tmp_path).path.name
     for until_s, then, problem in (
-        (60.0, "0", r"--until: .* is over after \d+\.\d+ s"),
+        (60.0, "0", r"--until: .* ends after \d+\.\d+ s"),
         (3.0, "9..1", "--then: .* is an empty range"),
         (None, "0", "--then: needs --until"),
     ):

@@ -88,7 +88,7 @@ def test_damage_that_finds_nothing_says_so(
     files = NamedFiles(tmp_path, PATTERNS)
     did = files.flip_bit(random.Random(1))
     assert did.effect is False
-    assert "no file" in did.words
+    assert "has not written to any file" in did.words
     assert "'wal/*.wal' or '*.log'" in did.words
     assert files.tear(random.Random(1)).effect is False
     assert (log.read_bytes() if log.exists() else None) == content
