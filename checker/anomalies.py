@@ -17,11 +17,12 @@ _REPLICATION: Final = {
     "state-machine safety": "no two nodes ever apply different entries at the same index",
     "state-machine determinism": "the same entry, applied to the same state, gives the same result",
     "one vote a term": "a node votes for at most one candidate in each term",
-    "terms never go back": "a node never returns to an earlier term, not even without its disk",
+    "terms never go back": "a node never returns to an earlier term, even after losing its disk",
     "commit points never go back": "what a node knows to be committed stays committed",
     "commit point within the log": "a node commits only entries that are in its log",
-    "commit rule": "a leader commits an entry once a majority has it on disk, and entries of "
-    "earlier terms only together with one of its own; followers commit only what a leader has",
+    "commit rule": "a leader commits an entry only once a majority has it on disk, and entries of "
+    "earlier terms only together with an entry of its own term; followers commit only what a "
+    "leader has committed",
     "one committed log": "all nodes commit the same entry at each index",
     "committed entries are never truncated": "no node drops an entry that it knows to be committed",
     "applied is a prefix of committed": "a node applies only committed entries, in their order",
@@ -44,7 +45,7 @@ _LIFE: Final = {
     "log alarm": "a node never logs a line that matches System.log_alarms",
     "never settles": "once every fault is healed, one node leads and all nodes agree",
     "forgets": "a node that restarts still has what it had written",
-    "no leader": "nodes that are a majority and reach each other elect a leader",
+    "no leader": "a majority of nodes that can reach each other elects a leader",
     "needless election": "a leader that no fault disturbs goes on leading",
     "leads without a majority": "a leader that no longer hears a majority steps down",
     "election time-outs are not random": "nodes wait for random times before they campaign, so "
@@ -65,7 +66,7 @@ _OBJECTS: Final = {
     "wrong-total": "transfers only move money, so the sum of all accounts never changes",
     "negative-balance": "no account has a negative balance",
     "counter-out-of-bounds": "a counter includes all completed additions, and only attempted ones",
-    "impossible-sum": "the sum of a counter is what some of the attempted additions make",
+    "impossible-sum": "a counter's value is the sum of some of the attempted additions",
     "unexpected-element": "only elements that somebody added are found",
     "lost-element": "an element whose addition was acknowledged is found afterwards",
     "stale-read": "a read finds every element whose addition was acknowledged before it began",
@@ -76,21 +77,22 @@ _OBJECTS: Final = {
     "missing-predecessor": "a read that sees a write also sees the earlier writes of that client",
     "causal-reverse": "a read that sees a write also sees those that ended before it began",
     "duplicate-id": "no identifier is given out twice",
-    "G2": "if several clients insert only where nothing is yet, one succeeds",
+    "G2": "if several clients each insert into a key only if it is empty, at most one succeeds",
     "wrong-echo": "an echo returns what was sent",
     "lost-entry": "an entry of the log whose append was acknowledged stays there",
     "diverging-logs": "all nodes have the same entry at each place of the log",
     "unexpected-entry": "the log has only entries that somebody appended",
     "duplicated-entry": "an entry that was appended once is in the log only once",
-    "torn-batch": "the entries of a batch stand together in the log",
+    "torn-batch": "the entries of a batch are consecutive in the log",
     "out-of-order": "an entry that was sent after another was acknowledged comes after it",
-    "lost-write": "an acknowledged message is polled if a later one of its log is",
+    "lost-write": "if a message is polled, so is every acknowledged message before it in its log",
     "duplicate": "a message that was sent once has one offset",
     "inconsistent-offsets": "each offset holds one message",
     "unexpected-message": "only messages that somebody sent are polled",
     "precommitted-read": "a message is polled only after its transaction has committed",
     "missed-event": "a watch shows every event from where it begins to the last one that it shows",
-    "misordered-events": "revisions grow in the order of the writes, and watches keep to it",
+    "misordered-events": "revisions grow in the order of the writes, and watches show "
+    "events in that order",
     "duplicate-event": "an event has one revision, and a watch shows it once",
     "torn-transaction": "a watch shows all events of a transaction, or none",
     "future-event": "a watch shows an event only after somebody has begun to write it",
@@ -113,7 +115,7 @@ _TRANSACTIONS: Final = {
     "G1a": "no transaction may read what an aborted one wrote",
     "G1b": "no transaction may read a value that its writer went on to overwrite",
     "G1c": "information must not flow in a cycle: no transaction reads from its own future",
-    "G-single": "all reads of a transaction are of one moment: if it sees one effect of another "
+    "G-single": "a transaction reads from one snapshot: if it sees one effect of another "
     "transaction, it sees them all",
     "G-cursor": "no update may be lost between reading a key and writing it",
     "G-nonadjacent": "transactions read from a snapshot, and snapshots form one sequence",
@@ -134,21 +136,24 @@ _TRANSACTIONS: Final = {
     "write-conflict": "if two transactions write the same key, one has seen the other",
     "thin-air-read": "every value that is read was written by some client",
     "cyclic-causality": "no operation is its own cause",
-    "write-causally-overwritten": "a client that depends on a write never reads the value that it "
-    "replaced",
-    "write-causally-missed": "a client that depends on a write finds the key written",
+    "write-causally-overwritten": "a client that depends on a write never reads the value that "
+    "this write replaced",
+    "write-causally-missed": "a client that depends on a write to a key never finds that key empty",
     "causal-violation": "a transaction that sees an effect also sees its causes",
     "prefix-violation": "every snapshot is a prefix of one order of all transactions",
     "long-fork": "no two readers see two writes in opposite orders",
-    "no-atomic-order": "all writes of a transaction become visible together, in one order for all",
-    "no-causal-order": "a transaction that sees an effect also sees its causes, and writes have "
-    "one order for all",
-    "missed-past": "a transaction that knows of a write never reads the value that it replaced",
+    "no-atomic-order": "all writes of a transaction become visible together, and all "
+    "transactions agree on the order of writes",
+    "no-causal-order": "a transaction that sees an effect also sees its causes, and all "
+    "transactions agree on the order of writes",
+    "missed-past": "a transaction that knows of a write never reads the value that this write "
+    "replaced",
     "no-snapshot-order": "transactions read from a snapshot, and if two write the same key, one "
     "ends before the other begins",
     "no-serial-order": "transactions behave as if executed one after another",
     "monotonic-reads-violation": "within a session, reads never go back in time",
-    "monotonic-writes-violation": "all see a session's writes in the order in which it made them",
+    "monotonic-writes-violation": "every reader sees a session's writes in the order in which they "
+    "were made",
     "read-your-writes-violation": "a session sees its own writes",
     "writes-follow-reads-violation": "the writes of a session come after those that it has read",
 }
@@ -159,7 +164,7 @@ _RULES: Final[Mapping[str, str]] = MappingProxyType(
 
 _VARIANTS: Final = {
     "-process": "; the order of each process counts, too",
-    "-realtime": "; real time counts, too: what ended comes before what began later",
+    "-realtime": "; real time counts, too: a transaction precedes those that began after it ended",
 }
 
 

@@ -34,8 +34,8 @@ def check_answers(history: History) -> Verdict:
     )
     if last.ops and not any(isinstance(op.outcome, Ok) for op in last.ops):
         problems.append(
-            f"none of the {len(last.ops):,} last reads was answered, though every fault was healed;"
-            f" most frequent reason: {reasons_of(last)[0].text}"
+            f"none of the {len(last.ops):,} final reads was answered, though every fault was"
+            f" healed; most frequent reason: {reasons_of(last)[0].text}"
         )
     if problems:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "; ".join(sorted(problems)))

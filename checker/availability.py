@@ -41,7 +41,7 @@ The leader must still have direct links to a majority."""
 HANDS_OVER: Final = kinds_that(Effect.HANDS_OVER)
 """Faults that replace a leader although nothing is wrong with it."""
 LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
-"""Faults that change nodes for good: nothing is expected of the cluster from then on."""
+"""Faults that change nodes permanently: nothing is expected of the cluster from then on."""
 TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
 """Faults that may set a clock back.  The node's timers then fire late, so nothing is expected of
 the cluster from then on."""
@@ -50,8 +50,8 @@ DOING_MAX: Final = 10_000_000_000
 begun to act up to this many nanoseconds earlier."""
 
 WAITS_MIN: Final = 5
-"""The fewest election time-outs needed to judge whether they are random.  This many random ones are
-very unlikely to be within 1 % of each other."""
+"""The fewest election time-outs needed to judge whether they are random.  This many random
+time-outs are very unlikely to all be within 1 % of each other."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,10 +74,10 @@ class Patience:
 class Tenure:
     """The period [since, until] in which ``node`` led ``term``.
 
-    A trace does not tell when its node died.  For a leader that died, ``until`` is the time of its
-    last event and ``gone`` that of its restart; otherwise the two are equal.  Both are infinite if
-    the node still led when its trace ended.  ``ended`` tells whether it stepped down, rather than
-    stopped or died.
+    A trace does not record when its node died.  For a leader that died, ``until`` is the time of
+    its last event and ``gone`` that of its restart; otherwise the two are equal.  Both are infinite
+    if the node still led when its trace ended.  ``ended`` is true if it stepped down, rather
+    than stopped or died.
     """
 
     node: str
@@ -130,8 +130,8 @@ def check_availability(
 class _Span:
     """A period [since, until) in which the set of active faults stays the same.
 
-    ``away`` holds the nodes that are unavailable; ``calm`` tells whether the other nodes are
-    expected to keep serving; ``transfers`` tells whether a fault may replace the leader.
+    ``away`` holds the nodes that are unavailable; ``calm`` is true if the other nodes are expected
+    to keep serving; ``transfers`` is true if a fault may replace the leader.
     """
 
     since: int

@@ -45,7 +45,7 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
                 case _:
                     pass
     observed = Observations(used=appended, what="entries appended by leaders")
-    return concluded((), observed, f"at most {most} uncommitted at once; {entries_max} are allowed")
+    return concluded((), observed, f"at most {most} uncommitted at a time; limit: {entries_max}")
 
 
 def _anomaly(node: str, event: Appended, held: int, entries_max: int) -> Anomaly:

@@ -1,4 +1,4 @@
-"""The interfaces of checkers, and of the models that tell them how an object behaves."""
+"""The interfaces of checkers, and of the models that specify how an object behaves."""
 
 from __future__ import annotations
 
@@ -47,9 +47,9 @@ class ValueModel(Protocol):
 
     Its states are the values, as ``hearsay.histories.values.identity`` gives them.
 
-    Such a model has two properties (Gibbons & Korach 1997).  A part of a linearizable history is
-    linearizable if it keeps, for every value seen in it, all operations that may have written that
-    value.  An indeterminate call whose value nobody saw can be left out.
+    Such a model has two properties (Gibbons & Korach 1997).  First, a part of a linearizable
+    history is linearizable if it includes all operations that may have written a value seen in that
+    part.  Second, an indeterminate call whose value nobody saw can be left out.
 
     ``installs`` and ``needs`` return ``None`` where there is no such value.
     """
@@ -146,7 +146,7 @@ def answers_in(history: History) -> Observations:
     """
     used = history.observations()
     if used == 1 and all(type(op.call) is GenerateId for op in history.first_of_each_function()):
-        alone = (("identifiers without another to compare", 1),)
+        alone = (("identifiers with nothing to compare against", 1),)
         return Observations(used=0, what="identifiers", left_out=alone)
     return Observations(
         used=used,

@@ -1,7 +1,7 @@
 """Shrink a failing input while it still fails: lists by delta debugging, other values greedily.
 
-``fails`` tells whether a variant shows the same failure.  It is called often, and for some variants
-twice, so callers should cache its answers.  All searches are deterministic.
+``fails`` returns whether a variant shows the same failure.  It is called often, and for some
+variants twice, so callers should cache its answers.  All searches are deterministic.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Vote
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
 SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
-"""Faults that lose no data that a node was told is durable."""
+"""Faults that never destroy data that the disk has confirmed as durable."""
 
 ELECTIONS_TOLD: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
@@ -112,7 +112,7 @@ def _forgotten(
                     source=SOURCE,
                     evidence=(),
                     explanation=f"{node} started at {event.at / 1e9:.3f} s without the data that it"
-                    " had written, although no fault had removed or damaged them",
+                    " had written, although no fault had removed or damaged that data",
                     at=event.at,
                     nodes=(node,),
                 )
@@ -120,7 +120,7 @@ def _forgotten(
 
 
 def _stuck(event: Settled) -> tuple[str, ...]:
-    """Return the nodes that are stuck without waiting for another, or else all waiting nodes."""
+    """Return the stuck nodes that wait for no other node; if there are none, all stuck nodes."""
     by_themselves = [wait for wait in event.waits if not wait.awaits]
     return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))
 

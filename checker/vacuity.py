@@ -33,7 +33,7 @@ class VacuityChecker:
         for number, least, what in (
             (acknowledged, self.acknowledged_min, "operations were answered"),
             (history.observations(), self.observed_min, "answers revealed state"),
-            (concurrency, self.concurrency_min, "operations were in flight at once"),
+            (concurrency, self.concurrency_min, "operations were in flight at the same time"),
         ):
             if number < least:
                 return Inconclusive(
@@ -41,4 +41,4 @@ class VacuityChecker:
                     f"only {number:,} {what} (of {len(history.ops):,} called); "
                     f"at least {least:,} are needed",
                 )
-        return concluded((), answers_in(history), f"up to {concurrency} operations at once")
+        return concluded((), answers_in(history), f"up to {concurrency} concurrent operations")

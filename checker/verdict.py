@@ -53,7 +53,8 @@ class Anomaly:
         at: The time at which it became visible, in nanoseconds of the run. If the checker does not
             set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
-        until: The time at which it became visible, if the diagnosis has moved ``at`` to its cause.
+        until: The time at which it became visible; set only if a diagnosis has changed ``at`` to
+            the time of the cause.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
         order: The operations answered before the culprit, in an order that explains them; only the

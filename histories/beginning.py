@@ -194,7 +194,7 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 def tells_only_beginning(history: History) -> bool:
     """Return whether there are observations, and all of them only reveal initial contents.
 
-    In such a history each is the first observation of some object: there is nothing to compare.
+    Each observation is then the first one of its object, so there is nothing to compare it with.
     """
     contents = first_seen(history)
     answered = [op for op in history.ops if observes(op.call, op.outcome)]

@@ -45,8 +45,8 @@ class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
     """A call that sets ``key`` to ``value`` if its version is ``version``, which then grows by 1.
 
     The version of an absent key is 0.  The call returns whether the versions matched, or no value
-    if the client cannot tell; the call is over in either case.  A ``Read`` of such a key returns
-    its value and its version.
+    if the client cannot tell; in either case it cannot take effect later.  A ``Read`` of such a key
+    returns its value and its version.
     """
 
     key: str

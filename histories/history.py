@@ -1,4 +1,4 @@
-"""A finished history: the operations of all clients, and the faults that held meanwhile.
+"""A finished history: the operations of all clients, and the faults that were active meanwhile.
 
 Only large histories are kept as arrays, or turned into them.  A small one is judged without numpy,
 because importing numpy would take longer than the whole check.
@@ -25,7 +25,7 @@ _PROCESS_MAX: Final = 2**63 - 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FaultWindow:
-    """A fault that held from ``began`` to ``ended``, both confirmed by its injector.
+    """A fault that was active from ``began`` to ``ended``; the nemesis confirmed both times.
 
     A fault that was never undone ends with the journal, and its ``evidence`` says so.  For the
     other fields see ``hearsay.histories.cluster.event.FaultBegan`` and ``FaultEnded``.
@@ -53,7 +53,7 @@ class Intervals:
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """Operations in the order of invocation, and the faults that held meanwhile.
+    """Operations in the order of invocation, and the faults that were active meanwhile.
 
     A history is a whole run or a part of one, such as the operations on one key or the evidence of
     an anomaly.  In a whole run the ``index`` of an operation is its position.  A part keeps the

@@ -131,7 +131,7 @@ def read_journal(path: Path) -> Journal:
         events.append(_decoded(decoder, line, file, number))
         if (number == 1) != isinstance(events[-1], Opened):
             raise MalformedHistory(
-                "the first line, and no other, must be the event 'opened'",
+                "the event 'opened' must be on the first line, and only there",
                 file=file,
                 line=number,
                 field="event",

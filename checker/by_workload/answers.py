@@ -32,7 +32,7 @@ class Tally:
         The answers of a group are checked against each other, so a single one proves nothing.
         """
         if count == 1:
-            self.left_out["answers without another to compare"] += 1
+            self.left_out["answers with nothing to compare against"] += 1
         else:
             self.used += count
 

@@ -65,7 +65,7 @@ def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
         return answers
     reads = [answer for answer in answers if isinstance(answer.op.call, Read)]
     last = [answer for answer in reads[-1:] if answer.op.invoked >= part.last_reads_from]
-    tally.left_out["answers before the last reads, which may be stale"] += len(answers) - len(last)
+    tally.left_out["answers before the final reads, which may be stale"] += len(answers) - len(last)
     return last
 
 

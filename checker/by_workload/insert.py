@@ -1,4 +1,4 @@
-"""Check that of several inserts that require an empty key, only one succeeds (Adya's G2).
+"""Check that only one of several inserts that require an empty key succeeds (Adya's G2).
 
 Jepsen's test of this anomaly judges the inserts only.  This checker judges all transactions, as far
 as their reads show what was inserted.  A key consists of *cells*: the lists that a transaction

@@ -26,7 +26,7 @@ _SOURCE: Final = "Jepsen, kafka"
 
 
 class _Placed(NamedTuple):
-    """A message in an answer, with its offset if the answer tells it."""
+    """A message in an answer, with its offset if the answer includes one."""
 
     offset: int | None
     name: Hashable
@@ -196,7 +196,9 @@ class _Log:
         self, kind: Literal["ww", "wr"], earlier: Op | None, later: Op, what: str
     ) -> Iterator[Flow]:
         if earlier is not None and earlier is not later:
-            why = f"process {later.process} {what} in {self._name}, sent by {earlier.process}"
+            why = (
+                f"process {later.process} {what} in {self._name}, sent by process {earlier.process}"
+            )
             yield Flow(earlier, later, kind, self.key, why)
 
     def _conflicts(self) -> Iterator[Anomaly]:

@@ -63,7 +63,8 @@ class LogChecker:
         if unread and not found:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
-                f"{unread:,} acknowledged batches are missing, but no later one was read either",
+                f"{unread:,} acknowledged batches were never read, nor was any later batch, so they"
+                " may or may not be lost; read the log to its end",
             )
         return concluded(found, tally.observed(history))
 
@@ -197,7 +198,7 @@ class _Log:
             if not seen:
                 continue
             if last is not None and last[0] > min(seen):
-                text = "an entry was sent after another was acknowledged, but stands before it"
+                text = "an entry precedes another one that was acknowledged before it was sent"
                 found.append(self._anomaly("out-of-order", (last[1], op), text))
             if max(seen) < end:
                 # The log was read without a gap up to this later batch: what is missing is lost.
@@ -208,7 +209,7 @@ class _Log:
         return found, len(missing) + len(unseen)
 
     def lost_empty(self) -> Iterator[Anomaly]:
-        """Report if fewer empty entries were read than must precede an entry that was read."""
+        """Report a lost entry without content, found by counting those that must be in the log."""
         end = self._end
         read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]
         due = [

@@ -86,7 +86,7 @@ def _anomaly(way: Sequence[Flow]) -> Anomaly:
         kind=kind,
         source="Adya 1999, applied to logs",
         evidence=tuple(sorted({flow.earlier.index for flow in way})),
-        explanation=f"{len(way)} transactions form a cycle, each before the next: "
+        explanation=f"{len(way)} transactions form a cycle, in which each must precede the next: "
         + "; ".join(flow.why for flow in way[:3]),
         details=tuple(describe_op(flow.earlier)[:200] for flow in way),
         cycle=tuple(

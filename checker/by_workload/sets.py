@@ -84,7 +84,7 @@ class SetChecker:
                     found.append(
                         anomaly("lost-element", "Jepsen, set", (*element.adds, last), text)
                     )
-        note = f"{recovered:,} from additions of unknown outcome"
+        note = f"{recovered:,} recovered from additions of unknown outcome"
         return concluded(found, tally.observed(history), note)
 
 
@@ -125,7 +125,7 @@ class SetFullChecker:
                 tally.used += state in {"stable", "stale"}
                 tally.left_out["elements without a later read"] += state == "never read"
                 if state == "lost" and _last_missed(element).invoked < history.last_reads_from:
-                    unknown = "elements that were missing before the last reads"
+                    unknown = "elements that were missing before the final reads"
                     tally.left_out[unknown] += not self.linearizable
                     stale.append(_stale(key, element))
                 elif state == "lost":
@@ -139,7 +139,7 @@ class SetFullChecker:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
                 f"the final reads disagree on {counted(len(disputed), 'element')}: {disputed[0]};"
-                " if nodes need more time to agree, let System.unsettled say so",
+                " if nodes need more time to agree, make System.unsettled report that",
             )
         return concluded(wrong, tally.observed(history), counted(len(stale), "stale element"))
 
@@ -156,7 +156,7 @@ def _members(op: Op) -> tuple[Value, ...] | None:
 def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:
     """Return the elements that may have been added.
 
-    Elements that may also have been removed are marked: no read tells whether they were lost.
+    Elements that may also have been removed are marked: no read can show that they were lost.
     """
     elements: dict[Hashable, _Element] = {}
     removed: dict[Hashable, None] = {}
@@ -225,8 +225,8 @@ def _is_back(element: _Element) -> bool:
 def _may_lag(element: _Element, history: History) -> bool:
     """Return whether a lagging node could explain why the element is missing.
 
-    It could if the last read that saw it is a final read, and is not known to have gone to the
-    same node as the last read that missed it.
+    That needs two things: the last read that saw the element is a final read, and the last read
+    that missed it may have gone to a different node.
     """
     seen = element.last_seen
     if seen is None or not 0 < history.last_reads_from <= seen.invoked:
@@ -253,7 +253,7 @@ def _lost(key: str, element: _Element) -> Anomaly:
 
 def _stale(key: str, element: _Element) -> Anomaly:
     latest, seen = _last_missed(element), element.last_seen
-    end = "and nobody looked for it at the end"
+    end = "and no final read covered that set"
     if seen is not None and _is_back(element):
         end = f"although it is there again at {clock_for((latest, seen))(seen.completed)}"
     headline = (

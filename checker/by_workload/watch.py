@@ -1,4 +1,4 @@
-"""Check watches: each shows the events of a log from a revision on (etcd's guarantees of watches).
+"""Check etcd's watch guarantees: a watch shows the events of a log from a given revision on.
 
 An event is a value that somebody wrote, and its revision.  Revisions only grow, and may leave out
 numbers.  The events of one transaction have the same revision, or consecutive revisions.

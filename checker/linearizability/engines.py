@@ -29,7 +29,7 @@ TINY_OPS_MAX: Final = 20
 """Once numba is imported, the search in Python is faster only up to this many operations."""
 
 SMALL_STATES_MAX: Final = 20_000
-"""The budget of configurations for each hard key in the first of two rounds of searching."""
+"""The most configurations to try for each hard key in the first of the two search rounds."""
 
 EASY_STATES_MAX: Final = 2_000
 """The search in Python gives up after this many configurations.  The key then counts as *hard*,

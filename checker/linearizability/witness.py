@@ -29,7 +29,7 @@ def verify(ops: Sequence[Op], model: Model[State], order: Sequence[int]) -> str 
         if isinstance(op.outcome, Failed):
             return f"contains an op that failed: {describe_op(op)}"
         if op.completed < begun or latest.get(op.process, -1) > op.index:
-            return f"has an op too late: {describe_op(op)}"
+            return f"puts an op after one that it must precede: {describe_op(op)}"
         begun, latest[op.process] = max(begun, op.invoked), op.index
         after = model.step(state, op.call, op.outcome if isinstance(op.outcome, Ok) else None)
         if isinstance(after, Inconsistent):

@@ -1,4 +1,4 @@
-"""Queues, stacks and heaps, from which every element can be taken once.
+"""Queues, stacks and heaps: containers from which each element can be taken only once.
 
 A dequeue returns the element that it took, or nothing when there was none.
 """

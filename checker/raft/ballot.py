@@ -138,7 +138,7 @@ class Ballot:
         if term > self._durable_term:
             self._report(
                 Invariant.DURABLE_FIRST,
-                f"{self._node} stated term {term} to others while only term"
+                f"{self._node} announced term {term} to others while only term"
                 f" {self._durable_term} was durable",
                 self._durable_seen,
                 here,

@@ -107,7 +107,7 @@ class Cluster:
     ) -> Prefix:
         """Return ``log`` with one more entry, after checking log matching.
 
-        ``leads`` tells whether the node that appended it leads ``term``.
+        ``leads`` is true if the appending node is the leader of ``term``.
 
         Raises:
             OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.
@@ -179,7 +179,7 @@ class Cluster:
     ) -> None:
         """Record that the leader of ``term`` committed all of ``log``.
 
-        ``voters`` are the nodes of which it needed a majority.  ``own_disk`` tells whether its own
+        The leader needed a majority of ``voters``.  ``own_disk`` is true if its own
         disk held ``log`` at that time.
         """
         self._agree(log, here)
@@ -328,12 +328,15 @@ class Cluster:
         elif original is None:
             said = f"appended {what}, which {leader.node}, the leader, never wrote"
         elif entry.digest != original.digest:
-            said = f"stored another {what} than {leader.node}, the leader, wrote"
+            said = f"stored an {what} that differs from the one that leader {leader.node} wrote"
         else:
-            said = f"stored {what} after other entries than {leader.node}, the leader, had"
+            said = (
+                f"stored {what}, but the entries before it differ from those of leader"
+                f" {leader.node}"
+            )
         before = entry.parent
         if (entry.term, entry.digest) == (before.term, before.digest):
-            said += f": its entry {before.index} a second time"
+            said += f": it is a copy of entry {before.index}"
         return said
 
     def _check_election(

@@ -43,8 +43,8 @@ class Completeness:
 
     Promises and elections may arrive in any order.
 
-    1. ``joins[k]`` is the longest promise of the first k + 1 terms that made any.  A log that
-       contains it contains all their promises, unless these diverge.
+    1. ``joins[k]`` is the longest promise made in the first k + 1 terms that have promises.  A log
+       that contains it contains all their promises, unless these diverge.
     2. ``meets[k]`` is the common prefix of the logs of all leaders from the k-th election term on:
        if it contains a promise, so do all these logs.
 

@@ -49,7 +49,7 @@ _FAULTS: Final = (
     Effect.SHIFTS_CLOCK,
     Effect.HINDERS_DISK,
 )
-"""The groups of faults that states tell apart; all others, such as crash-at, share a group."""
+"""The fault groups that abstract states distinguish; all others, such as crash-at, share one."""
 _BITS: Final = 12
 """The bits of a state for one node: 5 roles, 3 relations of terms, 4 of logs, 2 x 2 of commit
 indices, 7 groups of faults or none, recovering or not: 5 * 3 * 4 * 4 * 8 * 2 = 3,840 values."""

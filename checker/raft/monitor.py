@@ -303,7 +303,7 @@ class _Node:
         if event.recovering and not (first or self._recovering or is_wiped(event)):
             self._findings.report(
                 Invariant.RECOVERY,
-                f"{self.name} restarted as if its disk had been lost, but with what was on it",
+                f"{self.name} restarted as if it had lost its disk, although it still had data",
                 here,
             )
         self._runs, self._stands, self._recovering = True, False, event.recovering

@@ -27,7 +27,7 @@ class Replica:
     """The log of one node, checked event by event.
 
     Only the order of the node's own events is used; ``Cluster`` does the checks between nodes.
-    ``tracked`` tells whether the log is known; some violations make it unknown.
+    ``tracked`` is true while the log is known; some violations make it unknown.
 
     ``_written`` holds every log that the node had in memory since it last reported what is on its
     disk, the durable one first.  A node that dies may restart with any of them: a write may have
@@ -245,8 +245,8 @@ class Replica:
             dropped = self._log[shared.index + 1]
             self._report(
                 Invariant.COMMITTED_KEPT,
-                f"{self._node} installed a snapshot with another entry {dropped.index} than its"
-                f" own of term {dropped.term}, which it knew to be committed",
+                f"{self._node} installed a snapshot that replaces its entry {dropped.index}"
+                f" of term {dropped.term}, which it knew to be committed",
                 self._commit_seen,
                 here,
             )
@@ -400,7 +400,7 @@ class Replica:
             self._report(
                 Invariant.COMMIT_RULE,
                 f"{self._node}, leader of term {term}, committed entry {prefix.index} of the"
-                f" earlier term {prefix.term} by counting",
+                f" earlier term {prefix.term} by counting replicas",
                 prefix.seen,
                 here,
             )
@@ -444,19 +444,23 @@ class Replica:
             return
         prefix = self._entry(event.index, event.term)
         if prefix is None or event.index > self._commit:
-            where = "is not in its log" if prefix is None else "it did not know to be committed"
+            where = (
+                "its log lacks that entry"
+                if prefix is None
+                else "it did not know that it was committed"
+            )
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
-                f"{self._node} acknowledged to client {event.client} entry {event.index} of term"
-                f" {event.term}, which {where} (its commit point was index {self._commit})",
+                f"{self._node} acknowledged entry {event.index} of term {event.term} to client"
+                f" {event.client}, although {where} (its commit point was index {self._commit})",
                 self._commit_seen,
                 here,
             )
         elif event.index > self._applied:
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
-                f"{self._node} acknowledged to client {event.client} entry {event.index} of term"
-                f" {event.term}, but had applied its log only up to index {self._applied}",
+                f"{self._node} acknowledged entry {event.index} of term {event.term} to client"
+                f" {event.client}, but had applied its log only up to index {self._applied}",
                 self._commit_seen,
                 here,
             )

@@ -75,16 +75,16 @@ SOURCES: Final[Mapping[str, str]] = MappingProxyType(
 
 _TITLES: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "G0": "transactions overwrote each other in a circle",
-        "G1c": "transactions saw or replaced each other's writes in a circle",
+        "G0": "transactions overwrote each other in a cycle",
+        "G1c": "transactions saw or replaced each other's writes in a cycle",
         "G-single": "a transaction missed a write that came before it",
         "G-cursor": "a lost update of one key",
         "G-nonadjacent": "transactions saw writes in orders that contradict each other",
-        "G2-item": "transactions fit into no order, as each came before the next in a circle",
+        "G2-item": "transactions fit no order: they form a cycle in which each precedes the next",
         "write-skew": "write skew: each of two transactions missed what the other wrote",
         "fractured-read": "part of a transaction's writes was seen and part was not",
         "observed-transaction-vanishes": "a transaction was seen and later missed",
-        "write-conflict": "both wrote one key, but one had missed a write of the other",
+        "write-conflict": "two transactions wrote the same key, but one missed the other's write",
         "causal-violation": "a transaction missed a write, but saw what was written because of it",
         "prefix-violation": "a snapshot is not a prefix of any order of transactions",
         "long-fork": "a long fork: two writes were seen in opposite orders",
@@ -178,12 +178,12 @@ def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
         if len(cycle.steps) == 2 and first.kind == WR:
             return f"{what}, although it saw what {writer} wrote to {words.key(first.key)}"
         before = " before" if reader == writer else ", although that write preceded the read"
-        return f"{what}{before}{', by the clock' if cycle.name.endswith('-realtime') else ''}"
+        return f"{what}{before}{' (in real time)' if cycle.name.endswith('-realtime') else ''}"
     title = _TITLES[cycle.name.removesuffix("-realtime").removesuffix("-process")]
     if cycle.name.endswith("-process"):
-        title += ", if each process keeps its order"
+        title += ", given the order within each process"
     if cycle.name.endswith("-realtime"):
-        title += ", by the clock"
+        title += ", given their real-time order"
     return title
 
 
@@ -209,7 +209,8 @@ def vanishing(
 ) -> Iterator[Finding]:
     """Yield a finding for each reader that saw a write of a transaction, and later missed one.
 
-    ``rows`` are the transactions on cycles. A fractured read in ``known`` lends its evidence.
+    ``rows`` are the transactions on cycles. If ``known`` has a matching fractured read, its
+    evidence is reused.
     """
     kind, columns = "observed-transaction-vanishes", inferred.columns
     cyclic = dict.fromkeys(rows)
@@ -238,7 +239,7 @@ def vanishing(
                     kind=kind,
                     sentence=f"{_TITLES[kind]}: T{len(shown.txns)} read {one}, then {other}",
                     headline=f"{words.processes(row)} saw a transaction when it read {one}, "
-                    f"and no more when it read {other}",
+                    f"but missed it when it then read {other}",
                 )
                 break
             writers = (_writer(inferred, version) for version in reversed(words.seen_by(m)))

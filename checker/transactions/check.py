@@ -78,8 +78,8 @@ class Judgement:
         ruled_out: The models that do not allow them, weakest first.
         strongest: The strongest models still possible.
         undecided: Kinds of anomalies whose search was given up.
-        answers: True for each model whose order the transactions have. It covers the models that
-            were asked for, and others too if a small history breaks any model.
+        answers: Maps each model to whether the transactions can be ordered as it demands. It covers
+            the models that were asked for, and others too if a small history breaks any model.
         ambiguous: The reason why the dependencies are incomplete, in words; empty if they are
             complete.
     """
@@ -139,7 +139,7 @@ def judge(
     budget: Budget,
     assumed: KeyAssumptions | None = None,
 ) -> Judgement:
-    """Find every anomaly of a history, and whether it has the order that ``models`` demand.
+    """Find every anomaly of a history, and whether it can be ordered as ``models`` demand.
 
     If a read may have seen one of several writes, it is enough that one choice of writes
     explains the history.
@@ -265,7 +265,7 @@ def _judged(
 
 
 def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tuple[str, ...]:
-    """Name the anomalies of ``findings``, and one for each further model that has no order."""
+    """Name the anomalies of ``findings``, plus one for each other model that no order satisfies."""
     kinds = list(dict.fromkeys(finding.kind for finding in findings))
     for model, demand in DEMANDS.items():
         if answers.get(model) is Solution.NO_ORDER and model not in ruled_out_by(kinds):

@@ -1,8 +1,8 @@
 """The loops over all micro-operations, which numba compiles for large histories.
 
 They are plain functions on arrays and numbers, so that a small history needs no compiler;
-``engine`` decides. They write into arrays that the caller made, and leave the rest of these as it
-was. No kernel calls another.
+``engine`` decides. They write into arrays that the caller made, and leave unused entries unchanged.
+No kernel calls another.
 
 Arrays are named as in ``hearsay.histories.txn_columns.TxnColumns``. A *version* is a value written
 to a key, and ``writer[v]`` is the micro-operation that wrote version v, or -1. ``problem[m]`` has a

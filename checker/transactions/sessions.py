@@ -1,6 +1,6 @@
 """Find broken session guarantees (Terry et al. 1994); a session is a process.
 
-The version order of a list tells how far each process had read and written it. Only transactions on
+The version order of a list shows how far each process had read and written it. Only transactions on
 cycles need to be examined, because a broken guarantee forms a cycle with the order of its process.
 """
 

@@ -189,7 +189,7 @@ class Words:
             if not seen:
                 return (
                     f"{one} appended {self.value(earlier[-1])} to {key}, and {other} appended "
-                    f"{self.value(later[-1])}, which comes after all that was ever read of {key}"
+                    f"{self.value(later[-1])}, after every element that any read of {key} saw"
                 )
             before = max(
                 (v for v in earlier if self._inferred.position[v] >= 0),

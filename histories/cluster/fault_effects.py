@@ -11,7 +11,7 @@ from typing import Final
 
 
 class Effect(Flag):
-    """The effect that a fault has while it holds, or leaves behind."""
+    """The effect that a fault has while it is active, or leaves behind."""
 
     NOTHING = 0
     """No known effect.  Histories of other tools have kinds of faults that are not listed here."""

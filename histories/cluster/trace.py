@@ -107,7 +107,7 @@ class Persisted(TraceEvent, frozen=True, tag="persisted"):
 
 
 class PositionTold(TraceEvent, frozen=True, tag="position_told"):
-    """The node sends a message that states this durable log position."""
+    """The node sends a message in which it claims that its log is durable up to this position."""
 
     term: int
     last_term: int

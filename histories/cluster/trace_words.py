@@ -24,7 +24,7 @@ def describe_event(event: trace.NodeEvent) -> str:
         case trace.Voted(candidate=candidate, term=term):
             return f"decided to vote for {candidate} in term {term}"
         case trace.VoteTold(candidate=candidate, term=term):
-            return f"told {candidate} its vote in term {term}"
+            return f"sent its vote to {candidate} in term {term}"
         case trace.Appended(index=index, term=term):
             return f"appended entry {index} of term {term}"
         case trace.Truncated(from_index=index):

@@ -18,7 +18,7 @@ from hearsay.histories.formats.syntax.edn import values
 
 _LOGS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
 _WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page")
-"""Formats in which an entry is a whole call: only times tell which call came first."""
+"""Formats in which an entry is a whole call: only the times show which call came first."""
 
 
 def read_foreign(

@@ -1,8 +1,8 @@
 """A *form* says how other tools write the histories of one kind of test.
 
 Each workload and each model names the form of its histories; nothing is guessed from the names of
-functions.  The same ``add`` adds an element to a set or a number to a counter, and the same
-``[1 2]`` is a key with its value or a single value: only the form knows.
+functions.  The same ``add`` adds an element to a set or a number to a counter, and ``[1 2]`` may be
+a key with its value or a single value.  The form decides which.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class Form(Protocol):
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
         """Return this form, adapted to a file after looking at all its entries.
 
-        For example, only the whole file tells whether every value is a pair of a key and the value
+        For example, only the whole file shows whether every value is a pair of a key and the value
         proper.
 
         Args:

@@ -67,11 +67,12 @@ def jepsen_edn(history: History) -> Iterator[str]:
     """Yield the lines of a history in the order of time.
 
     Values are pairs ``[key value]``, as with ``jepsen.independent``.  A compare-and-set that found
-    another value is a failed one in Jepsen, and so is a put for another version.  An indeterminate
-    call that was never answered ends with an ``:info`` at the end, as it does when Jepsen's client
-    times out.  In a history with transfers, each transaction is written as a ``:read`` of balances.
-    In any other history with transactions, a single read, write or append becomes a ``:txn`` too.
-    The sum that an increment returned is left out: Jepsen's entry has room only for the amount.
+    another value is written as ``:fail``, and so is a put whose version did not match.  An
+    indeterminate call that was never answered ends with an ``:info`` at the end, as it does when
+    Jepsen's client times out.  In a history with transfers, each transaction is written as a
+    ``:read`` of balances.  In any other history with transactions, a single read, write or append
+    becomes a ``:txn`` too.  The sum that an increment returned is left out: Jepsen's entry has room
+    only for the amount.
     """
     end = _end(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}

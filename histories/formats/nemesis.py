@@ -1,7 +1,7 @@
 """Read the actions of Jepsen's nemesis as faults.
 
 Jepsen writes an entry when the nemesis begins to do something, and another of the same function
-when that is done.  A fault holds from its first entry to the last entry of the action that ends it:
+when that is done.  A fault lasts from its first entry to the last entry of the action that ends it:
 
     :start-partition ... :start-partition ... :stop-partition ... :stop-partition
     |<------------------------------- the fault -------------------------------->|

@@ -23,7 +23,7 @@ from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 
 SLACK_NS: Final = 1_000_000
-"""The longest tolerated delay between an event and its being written, in nanoseconds."""
+"""The longest tolerated delay between an event and the writing of its entry, in nanoseconds."""
 
 YEARS_NS: Final = 10**17
 """About three years.  Larger times are taken for wall-clock times, and shifted to begin at 0."""
@@ -100,8 +100,8 @@ def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool)
         return Times(
             own,
             measured=True,
-            note=f"{len(late):,} entries follow entries that are up to {max(late) / 1e9:,.3f} s "
-            "later: events are put in the order of their times, not of the file.",
+            note=f"{len(late):,} entries are out of time order by up to {max(late) / 1e9:,.3f} s: "
+            "events are ordered by their times, not by their position in the file.",
         )
     return Times(_widened(entries, own, latest), measured=True, note="")
 
@@ -123,7 +123,7 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
                     if entry.type == "invoke"
                     else "got an answer before it made the call"
                 )
-                + f": {(before - time) / 1e9:,.3f} s earlier than its previous entry",
+                + f": this entry is {(before - time) / 1e9:,.3f} s earlier than its previous one",
                 entry,
                 "time",
             )

@@ -122,7 +122,7 @@ def test_a_run_with_answers_reads_and_overlap_is_not_vacuous() -> None:
     verdict = checker.check(parse_history(RUN), Budget())
     assert isinstance(verdict, Valid)
     assert verdict.observed.used == 2
-    assert verdict.note == "2 answers that revealed state; up to 2 operations at once"
+    assert verdict.note == "2 answers that revealed state; up to 2 concurrent operations"
 
 
 def test_what_transactions_read_counts_as_read() -> None:
@@ -145,7 +145,11 @@ def test_what_transactions_read_counts_as_read() -> None:
         (VacuityChecker(), "0: write x 1 [1, 2]", "only 0 answers revealed state"),
         (VacuityChecker(acknowledged_min=1000), RUN, "at least 1,000 are needed"),
         (VacuityChecker(observed_min=3), RUN, "only 2 answers revealed state"),
-        (VacuityChecker(concurrency_min=3), RUN, "only 2 operations were in flight at once"),
+        (
+            VacuityChecker(concurrency_min=3),
+            RUN,
+            "only 2 operations were in flight at the same time",
+        ),
     ],
 )
 def test_a_run_that_tested_too_little_is_unknown(

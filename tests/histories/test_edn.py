@@ -129,7 +129,7 @@ def test_values(text: str, expected: list[Data]) -> None:
         ("{:a 1 :b}", 8, "a map has a key without a value"),
         ("{:a 1, :b 2, :a 3}", 13, ":a occurs twice in one map"),
         ("[" * 100, DEPTH_MAX, f"nested deeper than {DEPTH_MAX} levels"),
-        (r'[1 "\ud800"]', 3, "half a character"),
+        (r'[1 "\ud800"]', 3, "unpaired surrogate"),
         (r'[1 "\q"]', 3, "an unknown escape"),
         ("[1 " + "7" * 10**6 + "]", 3, "an integer has 1,000,000 digits"),
     ],

@@ -364,7 +364,7 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
         ),
         ("[" * 5000, "line 1, column 66", "nested deeper than 64 levels"),
         (f"[{JSON_READ}", "line 1, column 42", "ends in the middle of a value"),
-        (r'[{"error": "\ud800"}]', "line 1, column 12", "half a character"),
+        (r'[{"error": "\ud800"}]', "line 1, column 12", "unpaired surrogate"),
         (
             "INFO  jepsen.util - 0 :invoke :read nil\nnonsense",
             "line 2, column 1",

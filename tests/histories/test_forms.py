@@ -262,7 +262,7 @@ def test_early_reads_are_left_out_only_where_some_are_marked_as_final() -> None:
         (
             Registers(),
             ("enqueue", 3, "ok", 3),
-            "if it means one of these, say which: --rename enqueue=NAME",
+            "if it is another name for one of these, use --rename enqueue=NAME",
         ),
         (Sets(), ("contains", 3, "ok", 3), "true or false"),
         (Sets(), ("read", None, "ok", 3), "must return a collection, not 3"),

@@ -65,7 +65,7 @@ def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> No
     times = times_of(entries(*told))
     assert list(times.of) == [time for *_, time in told]
     assert times.measured
-    assert "2 entries follow entries that are up to 8.000 s later" in times.note
+    assert "2 entries are out of time order by up to 8.000 s" in times.note
 
 
 @pytest.mark.parametrize(

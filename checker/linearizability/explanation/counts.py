@@ -13,7 +13,8 @@ from hearsay.checker.linearizability.search.search import Counted
 from hearsay.histories.quantities import how_often
 
 COUNTED: Final = (
-    "proof by counting: without any one of the operations that found a value, the numbers would fit"
+    "proof by counting: if any one of the operations that found a value were left out, there would"
+    " be enough writes to explain the rest"
 )
 _TIMES_SHOWN: Final = 3
 _BRINGERS_SHOWN: Final = 4
@@ -40,9 +41,9 @@ def tell_of_counts(counted: Counted, acts: Acts) -> str:
 def _can_have(counted: Counted, acts: Acts) -> str:
     bringers = [f"{acts.attempt(op)}{of_unknown_outcome(op)}" for op in counted.bringers]
     if not bringers:
-        return "no operation can have"
+        return "no operation can have done so"
     shown = bringers[:_BRINGERS_SHOWN]
     more = len(bringers) - len(shown)
     if more:
         shown.append(f"and {more} more")
-    return f"only {len(bringers)} can have: {', '.join(shown)}"
+    return f"only {len(bringers)} can have done so: {', '.join(shown)}"

@@ -8,9 +8,9 @@ that it cannot be judged without, and they vary with the model:
 1. Values (``ValueModel``): the operations that may have installed the value it needs.
 2. Elements (``ElementModel``): the operations that added and removed the elements in its answer.
    The additions and removals of an element stay together.
-3. Locks: an acquisition and the release that ends it stay together.  Where anybody may release,
-   that holds if every owner releases only what it acquired: then other owners' pairs do not depend
-   on this pair.
+3. Locks: an acquisition and the release that ends it stay together.  For a lock that anybody may
+   release, this rule applies only if every owner releases only what it acquired, so that the pairs
+   of different owners are independent.
 4. Texts: the writes and appends whose values may make up the text that it read.
 5. Others: all operations that may change the state, so that only observers can be left out.
 """

@@ -1,4 +1,4 @@
-"""Explain that two owners held a lock at once."""
+"""Explain that two owners held a lock at the same time."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hearsay.histories.op import Op
 
 
 def tell_of_holders(evidence: Sequence[Op], clock: Clock) -> str | None:
-    """Explain in a sentence that two owners held the lock at once, or return None.
+    """Explain in a sentence that two owners held the lock at the same time, or return None.
 
     This works if the evidence is two acquisitions without a release in between.
 
@@ -26,7 +26,7 @@ def tell_of_holders(evidence: Sequence[Op], clock: Clock) -> str | None:
     if any(release.invoked <= other.completed for release in releases):
         return None
     return (
-        f"process {one.process} and process {other.process} held the lock at once: they had "
-        f"acquired it by {clock(one.completed)} and {clock(other.completed)}, and neither had "
-        f"begun to release it by then"
+        f"process {one.process} and process {other.process} held the lock at the same time: "
+        f"they had acquired it by {clock(one.completed)} and {clock(other.completed)}, and "
+        f"neither had begun to release it by then"
     )

@@ -28,7 +28,7 @@ _EASY_STATES_MAX: Final = 500
 _WORK_MAX: Final = 1_000_000
 """The most operations and configurations to examine in total: a few seconds of work."""
 _WORK_IN_PYTHON_MAX: Final = 100_000
-"""After this much work the compiled search is worth its import: it is a hundred times as fast."""
+"""After this much work, importing the compiled search pays off: it is a hundred times as fast."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,8 +126,9 @@ def _reduced(
 def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
     """Return the ops invoked by ``until``, with those answered later made indeterminate.
 
-    If the whole history is linearizable, so is this prefix.  So if the prefix is not, no later call
-    need be shown.  (The converse does not hold: a later answer may be what rules out every order.)
+    If the whole history is linearizable, so is this prefix.  So if the prefix is not linearizable,
+    the evidence needs no later call.  (The converse does not hold: a later answer may be what rules
+    out every order.)
     """
     return [
         changed(op, outcome=_OPEN, completed=FOREVER)

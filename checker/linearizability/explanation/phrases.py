@@ -28,8 +28,8 @@ from hearsay.histories.values import same
 class Told(NamedTuple):
     """An explanation, and the two parts of its headline.
 
-    These are a ``name`` ("Stale read") and a ``brief`` account of who did what.  Both are empty if
-    the sentence is all there is to say.
+    The headline has a ``name`` ("Stale read") and a ``brief`` account of who did what.  Both are
+    empty if the sentence is all there is to say.
 
     ``failed`` holds operations that took effect although their clients were told that they failed.
     """
@@ -140,7 +140,7 @@ def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> 
     such = ":" if len(failed) == 1 else ", such as"
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
     return Told(
-        f"{saw}, but {which} must never have taken effect{such} {acts.attempt(first)} at"
+        f"{saw}, but {which} so must not take effect{such} {acts.attempt(first)} at"
         f" {acts.clock(first.invoked)}{reason}",
         "Failed write took effect",
         f"{briefly}, although {acts.attempt(first)} had failed",

@@ -76,7 +76,7 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
         sources[_SOURCES_SHOWN:] = [f"{more} others"]
     return (
         f"; {describe_seen(op)} can only have come from {' or '.join(sources)}, but no order that "
-        f"explains the other answers has that as the last change before"
+        f"explains the other answers has that as the last change before this operation"
     )
 
 
@@ -203,7 +203,7 @@ class _Tale:
         )
 
     def both_at_once(self, one: Zone, other: Zone, model: ValueModel) -> Told:
-        """Explain that the register would have had to hold two values at once.
+        """Explain that the register would have had to hold two values at the same time.
 
         It must have held the values of ``one`` for a whole interval, and the values of ``other``
         fit neither before nor after that interval.
@@ -224,8 +224,8 @@ class _Tale:
         return Told(
             f"{ours} was there from {begun} to {until}; so {theirs} can only have been there "
             f"before or after that, but {after} and {before}, and each value was written only once",
-            "Two values at once",
-            f"it held {theirs} at a time when it must have held {ours}",
+            "Two values at the same time",
+            f"the register held {theirs} at a time when it must have held {ours}",
         )
 
     def _values_of(self, zone: Zone, model: ValueModel) -> str:

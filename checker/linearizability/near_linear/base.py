@@ -3,10 +3,10 @@
 An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
 A history says more, since the operations of one process follow one another even where they *touch*:
 one begins at the very moment at which the other ends. ``judge`` therefore runs the algorithm twice
-if a process has such operations. The original times constrain the order too little, so a violation
-found with them is certain. The times from ``ties.spread``, which moves touching operations apart,
-constrain the order too much, so a linearization found with them is certain. Anything else stays
-undecided.
+if a process has such operations. The original times allow more orders than the history does, so a
+violation found with them is certain. The times from ``ties.spread``, which moves touching
+operations apart, allow fewer orders, so a linearization found with them is certain.
+Anything else stays undecided.
 """
 
 from __future__ import annotations

@@ -67,9 +67,8 @@ def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
     sum takes any number. An increment does not fit into a gap if something after the gap ended
     before the increment began, or if something before the gap began after the increment had ended.
     So the gaps that it fits into are consecutive. They are filled in order, each with the
-    increments that ended first (earliest deadline first). That fails only if there is no way at
-    all, and puts no increment before one that ended before it began. An indeterminate increment may
-    be left over.
+    increments that ended first (earliest deadline first). This fails only if no assignment exists,
+    and it keeps the real-time order of the increments. An indeterminate increment may be left over.
 
     Cost: O(n log n).
     """

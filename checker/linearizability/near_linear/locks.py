@@ -34,7 +34,7 @@ _ACQUIRE, _RELEASE = range(2)
 _FINE, _FOREIGN, _OVERLAP, _UNSURE, _UNHELD, _FULL, _TOKENS, _TIED = range(8)
 _REASONS: Final = {
     _FOREIGN: "the history has an operation that such a lock does not support",
-    _OVERLAP: "an owner had two calls in flight at once",
+    _OVERLAP: "an owner had two calls in flight at the same time",
     _UNSURE: "an owner made another call after an indeterminate one",
     _TIED: "several tokens were given at the same moment",
 }
@@ -64,10 +64,10 @@ def decide_keys(rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1) -> list
 
     Correctness: An owner's permits depend on its own calls alone, whose order is known. Late
     grants and early releases keep that order and leave the fewest permits held at every moment, so
-    either this fits or nothing does. It is best for others if an indeterminate acquisition never
-    happened and an indeterminate release happened at once. Fenced tokens must also grow in the
-    order of the grants. That order is the only one possible, since an owner must have released the
-    lock before another one gets it.
+    either this fits or nothing does. For the same reason, assume that an indeterminate acquisition
+    never happened and that an indeterminate release happened immediately. Fenced tokens must also
+    grow in the order of the grants. That order is the only one possible, since an owner must have
+    released the lock before another one gets it.
 
     Cost: O(n log n).
     """
@@ -242,7 +242,7 @@ def _owners(  # type: ignore[no-untyped-def]
 
 @jit
 def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
-    """Return ``_FINE`` if at most ``permits`` are ever held at once and fencing tokens grow."""
+    """Return ``_FINE`` if at most ``permits`` are held at any time and fencing tokens grow."""
     order = np.empty(high - low, dtype=np.int64)
     many = 0
     # The sort is stable, so releases come first among what happens at one moment.

@@ -48,7 +48,7 @@ from hearsay.histories.call import Value
 from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
-    ORDER: "it was taken, but a smaller item was there during the whole call",
+    ORDER: "an item was taken, but a smaller one was there during the whole call",
     EMPTY: "the queue was found empty, but held an item during the whole call",
 }
 

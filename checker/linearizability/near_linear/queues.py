@@ -66,9 +66,9 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     order exists unless some item went in before another and came out after it. Takes that found
     nothing need a moment at which no item has to be there. Such a moment divides the items into
     those that are gone and those to come, and no precedence runs backward over it. If an item was
-    never seen to leave, but one behind it was, an indeterminate take must have taken it, invoked
-    before the first take of an item behind it had ended. The items with the earliest such deadlines
-    get the earliest of these takes.
+    never seen to leave, but one behind it was, an indeterminate take must have taken it. That take
+    must have been invoked before the first take of a later item ended. The items with the earliest
+    such deadlines get the earliest of these takes.
 
     Cost: O(n log n).
     """

@@ -3,8 +3,8 @@
 The operations on one value form a *zone*, from the first completion to the last invocation among
 them. If that completion precedes that invocation (a *forward* zone), the register must hold the
 value all the time between them; otherwise (a *backward* zone) one moment between them is enough.
-The history is wrong if each of two zones has to precede the other. A compare-and-set joins the
-zones of the value that it replaced and the value that it installed.
+The history is not linearizable if two zones each have to precede the other. A compare-and-set joins
+the zones of the value that it replaced and the value that it installed.
 
 Example: write 1 in [0, 10], write 2 in [20, 30], read 1 in [40, 50]. The register must hold 1 from
 time 10 to time 40, which leaves no moment for the 2.

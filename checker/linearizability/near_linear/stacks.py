@@ -74,12 +74,12 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     takes that found nothing and indeterminate puts, but indeterminate takes are assumed to have
     taken nothing. If no linearization fits that assumption, the key is undecided.
 
-    Correctness: An item that need not be there at any moment can go in and come out at once,
-    whatever else the stack holds. Each of the others has to be there during an interval. At a
-    moment outside all intervals the stack may as well be empty: a linearizable history stays so
-    without some of its items, so the items before that moment and those after it can be arranged
-    one after the other. Between two such moments some item is at the bottom all the while, so
-    nothing may have to happen before it went in or after it came out. Any such item can go in
+    Correctness: An item that need not be there at any moment can go in and immediately come out
+    again, whatever else the stack holds. Each of the others has to be there during an interval. At
+    a moment outside all intervals the stack may as well be empty: a history stays linearizable when
+    items are left out, so the items before that moment and those after it can be arranged one after
+    the other. Between two such moments some item is at the bottom throughout, so no other operation
+    may be forced to precede its push or to follow its pop. Any such item can go in
     first and come out last around any arrangement of the others. It therefore does not matter
     which one is taken away before looking at the rest.
 

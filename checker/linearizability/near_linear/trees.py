@@ -1,7 +1,7 @@
 """Keep numbers in segment trees, for kernels that change them and ask for extremes in O(log n).
 
 One kind of tree finds the greatest number of a range. The other kind adds to all numbers of a
-range at once, and finds the first number that is zero. A tree over n numbers is an array of 2 s
+range in one step, and finds the first number that is zero. A tree over n numbers is an array of 2 s
 entries, where s is the least power of two with s >= n. Number ``i`` is entry s + i, and entry k
 is the parent of entries 2 k and 2 k + 1.
 

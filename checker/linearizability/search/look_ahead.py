@@ -33,7 +33,7 @@ class _Demand:
 
 
 class LookAhead:
-    """Tracks which values are still needed, to tell the search which steps lead nowhere."""
+    """Tracks which values are still needed, so that the search can skip steps that lead nowhere."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         """Prepare for a search of ``ops``, which must be all operations that it will see."""

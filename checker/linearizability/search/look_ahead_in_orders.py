@@ -63,7 +63,7 @@ class _LookAheadQueue(Queue):
     """A queue that refuses steps that contradict the dequeues in the history.
 
     An element cannot be queued behind one that came out later, and an element that an answered
-    dequeue returned was taken by no other dequeue.  Both are known only of elements that were
+    dequeue returned was taken by no other dequeue.  Both rules apply only to elements that were
     enqueued once and returned at most once.
     """
 

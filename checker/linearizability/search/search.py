@@ -156,7 +156,7 @@ def search(
             where the search noticed the violation; otherwise it is the first completion that
             nothing explains.
 
-    Cost: exponential in the number of mutators open at once, linear in the history.
+    Cost: exponential in the number of mutators open at the same time, linear in the history.
     """
     relevant = _relevant(ops, model)
     look_ahead = LookAhead(relevant, model) if looks_ahead and has_values(model) else None
@@ -220,7 +220,7 @@ class OpenSearch(Generic[State]):
     def complete(self, op: Op) -> Stuck | Undecided | None:
         """Handle the completion of ``op``; return what is wrong with its answer, or None.
 
-        After any result but None the search is over.
+        If the result is not None, the search is over.
         """
         found = self._search.complete(op, self._returned)
         self._returned += 1

@@ -209,7 +209,7 @@ def _anomaly(search: _Search[Any], evidence: Reduced) -> Anomaly:
     clock = clock_for(evidence.ops)
     done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
-    some = f"an order explains {done:,} of them, but then" if done else "even at the start,"
+    some = f"the best order explains {done:,} of them, but then" if done else "even at the start,"
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",

@@ -87,8 +87,8 @@ def find_cycles(
     """Find at least one cycle of every class that the graph has, short ones first.
 
     A process or realtime variant is looked for only if the graph has no such cycle without these
-    edges. A class that is not one of Adya's is looked for only if it would rule out a model that
-    nothing else rules out; fractured reads are always looked for.
+    edges. A class other than Adya's is looked for only if it would rule out a model that is still
+    possible; fractured reads are always looked for.
 
     Args:
         graph: The dependencies, with process and realtime edges.
@@ -157,9 +157,9 @@ class _Region:
     def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges on cycles in which each rw edge follows an edge of ``after_write``.
 
-        All other dependencies may follow any edge. To decide this, each node has two copies:
-        entered by an edge of ``after_write``, or by another one; rw edges leave only the first of
-        the two.
+        All other dependencies may follow any edge. To decide this, each node gets two copies. Edges
+        of ``after_write`` enter the first copy, all others the second; rw edges leave only the
+        first.
         """
         edges = self.of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]

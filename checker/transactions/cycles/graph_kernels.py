@@ -1,6 +1,6 @@
 """The loops over dependency graphs; the rules of ``checker.transactions.kernels`` apply.
 
-They find strongly connected components, decide which edges a cycle can be closed with, and walk
+They find strongly connected components, decide which edges close a cycle, and walk
 the shortest cycle that an automaton (``classes.CycleClass``) accepts.
 
 Example: two transactions missed each other's writes, so there is an rw edge from 0 to 1 and one

@@ -244,8 +244,8 @@ def distinct(numbers: NDArray[Any]) -> NDArray[Any]:
 def stable_order(numbers: NDArray[Any]) -> Int64s:
     """Return the indices that sort the numbers; equal numbers keep their order.
 
-    The numbers must be below 2**32. This is ``np.argsort(numbers, kind="stable")``, but numpy sorts
-    in linear time only numbers of 16 bits.
+    The numbers must be below 2**32. The result equals ``np.argsort(numbers, kind="stable")``, but
+    is computed in two passes, because numpy sorts only 16-bit numbers in linear time.
     """
     order: Int64s = np.argsort(numbers.astype(np.uint16), kind="stable")
     high = (numbers >> 16).astype(np.uint16)

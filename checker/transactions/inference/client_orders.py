@@ -1,4 +1,4 @@
-"""Add the orders that clients can see to a graph: of each process, and of real time."""
+"""Add the two orders that clients can observe to a graph: process order and real-time order."""
 
 from __future__ import annotations
 

@@ -316,8 +316,8 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
 def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successions:
     """Return the version pairs in which two transactions overwrote each other's writes to a key.
 
-    One version was then written between two versions of the other transaction, no matter which are
-    read. That is a cycle of writes, which no isolation level allows.
+    In such a pair, one transaction's version lies between two versions of the other transaction.
+    That is a cycle of writes, which no isolation level allows.
     """
     writes, version_key = inferred.writes, inferred.columns.version_key
     writer = writes.writer

@@ -68,14 +68,14 @@ _OF_SESSIONS: Final = implied_by("causal")
 _NO_CYCLES: Final = frozenset(
     {"view-serializable", "monotonic-view", "monotonic-snapshot-read", "pram"}
 )
-"""Models that forbid more than the cycles which are known to rule them out."""
+"""Models that a history may violate even if it has none of the cycles that rule them out."""
 
 _ANY_ORDER: Final = frozenset(
     f"{strong}read-{what}committed"
     for strong in ("", "strong-session-", "strong-")
     for what in ("", "un")
 )
-"""Models that some order of writes always satisfies if no cycle rules them out."""
+"""Models that need no search: unless a cycle rules them out, some order of writes fits them."""
 
 
 class Orders:
@@ -116,7 +116,7 @@ class Orders:
         return not self._accesses.placed.all() and are_chains(self._accesses)
 
     def answer(self, model: str) -> Solution:
-        """Return whether the transactions have the order that ``model`` demands."""
+        """Return whether the transactions can be ordered as ``model`` demands."""
         if self._lists and model in _OF_SESSIONS and self._inferred.unordered.any():
             return Solution.OPEN  # These models allow lists to diverge, but their checks do not.
         if model in DEMANDS:

@@ -28,7 +28,7 @@ from hearsay.histories.columns import Int32s, Int64s
 
 _PATIENCE: Final = 8
 """A blocked write can wait for the readers of the current version, or move before that version's
-writer. It waits unless that would shift it in the order more than this many times as far."""
+writer. It moves only if waiting would shift it more than this many times as far as moving."""
 
 _ASKED_MAX: Final = 10_000
 """The most nodes that one search for a deadlock visits."""

@@ -52,8 +52,8 @@ class _Against(NamedTuple):
     Attributes:
         way: The phrases that prove the order of two transactions; empty if a list that was read
             shows the order of the two writes, or if one of them is the initial state.
-        reader: The transaction that read the earlier write, although the path leads to it from the
-            later write; -1 if the path leads from the later write to the earlier one.
+        reader: A transaction that read the earlier write, although ``way`` puts it after the later
+            write; -1 if ``way`` leads from the later write to the earlier one.
         rests_on: The numbers of the conclusions that it depends on.
         cycle: The steps of the cycle.
     """
@@ -288,7 +288,7 @@ class Reasons:
             how = (
                 self._why_before(first, second, other)
                 if other.way
-                else "as lists that were read show"
+                else "as the reads of the list show"
             )
             yield _because(order, how)
         if one.reader >= 0:

@@ -35,12 +35,15 @@ Infer = Callable[[TxnColumns], Inferred]
 
 _EXPLAINS: Final = {
     "atomic": "no order of writes explains what each transaction read from others",
-    "causal": "no order of writes explains what each transaction knew",
+    "causal": "no order of writes explains what each transaction saw, directly or indirectly",
     "past": "a transaction read a value that it knew to be overwritten",
     "snapshot": "no order of snapshots and commits explains all reads",
     "serial": "no order of transactions explains all reads",
 }
-_KEEPING: Final = {"process": ", in the order of each process", "realtime": ", in real time"}
+_KEEPING: Final = {
+    "process": ", given the order within each process",
+    "realtime": ", given the real-time order",
+}
 
 
 def no_order(

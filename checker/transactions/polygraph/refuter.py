@@ -53,8 +53,8 @@ class TransactionRefuter:
     def narrowed(self) -> range:
         """Return a range of transactions that contradict the demand, or an empty range.
 
-        An anomaly seldom lasts long, so ever longer parts are tried. That is cheaper than beginning
-        with the whole history, as time grows with the cube of their length.
+        Most anomalies span few transactions, so short ranges are tried first. That is cheaper than
+        beginning with the whole history, as the cost grows with the cube of a range's length.
         """
         txns = self._accesses.txns - 1
         for width in _WIDTHS:

@@ -5,8 +5,8 @@ of everything that those knew of. If sessions count, it also knows of the earlie
 its process.
 
 Example: transactions 0 and 1 both write x and y; transaction 2 reads x from 0 and y from 1, so it
-knows of both. As it saw the x of 0, 1 wrote x first; as it saw the y of 1, 0 wrote y first. No
-order of the two fits both.
+knows of both. It saw the x of transaction 0, so transaction 1 wrote x first. It saw the y of
+transaction 1, so transaction 0 wrote y first. No order of the two fits both.
 
 Sources: Biswas & Enea 2019; without an order of all writes, Bouajjani et al. 2017; with a clock
 for each transaction, Liu et al. 2024 (Plume) and Møldrup & Pavlogiannis 2025 (AWDIT).
@@ -50,9 +50,9 @@ def knows_no_better(
 ) -> Solution:
     """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
 
-    If a transaction knew of one write of a key and read another one, the one that it read was
-    later. If ``converges``, these conclusions and the edges of ``polygraph`` must form no cycle.
-    Otherwise it is enough that the earlier writer did not know of the later one.
+    If a transaction knew of write A of a key but read write B, then B came after A. If
+    ``converges``, these conclusions and the edges of ``polygraph`` must form no cycle. Otherwise it
+    is enough that the earlier writer did not know of the later one.
 
     Args:
         polygraph: The history; its edges must order writes, so none is an rw edge.

@@ -71,7 +71,7 @@ class Objects:
         """Return the error for a function that this form does not have."""
         return Unreadable(
             f"{asked.f!r} is not an operation of this test, which has {self.vocabulary}; if it "
-            f"means one of these, say which: --rename {asked.f or 'NAME'}=NAME",
+            f"is another name for one of these, use --rename {asked.f or 'NAME'}=NAME",
             asked,
             "f",
         )

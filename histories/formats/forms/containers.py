@@ -45,7 +45,7 @@ class Sets(Objects):
                 return Ok((told if isinstance(told, bool) else True,))
             case Contains():
                 if not isinstance(told, bool):
-                    raise Unreadable("contains must return true or false", answered)
+                    raise Unreadable("a :contains must return true or false", answered)
                 return Ok((told,))
             case _:
                 return Ok()

@@ -30,8 +30,8 @@ class Versions(Objects):
     get may give just the key.
 
     The service's errors say more than ``:fail``: "ErrVersion" means that the version did not match,
-    "ErrNoKey" that there was no key, "ErrMaybe" that the put is over and may have taken effect.
-    They appear in ``:error``, or as ``:err`` in the map.
+    "ErrNoKey" that there was no key, "ErrMaybe" that the put may have taken effect, but cannot do
+    so later.  They appear in ``:error``, or as ``:err`` in the map.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "put"}))

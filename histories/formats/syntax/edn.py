@@ -339,7 +339,7 @@ def _require_readable(text: str, kind: str, at: int) -> None:
             _atom(text)
     except msgspec.DecodeError as error:
         raise Fault(
-            f"{text[:40]} has half a character or an unknown escape sequence", at
+            f"{text[:40]} has an unpaired surrogate or an unknown escape sequence", at
         ) from error
     except ValueError as error:
         raise Fault(str(error), at) from error

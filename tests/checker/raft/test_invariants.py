@@ -344,7 +344,7 @@ def test_an_entry_of_an_older_term_committed_by_counting_is_found() -> None:
     verdict = judge(n0, n1, n2)
     assert kinds(verdict) == {"commit rule"}
     assert found(verdict, "commit rule").explanation == (
-        "n0, leader of term 2, committed entry 1 of the earlier term 1 by counting"
+        "n0, leader of term 2, committed entry 1 of the earlier term 1 by counting replicas"
     )
 
 
@@ -506,7 +506,8 @@ def test_an_answer_before_the_commit_is_found() -> None:
     verdict = judge(n0, n1, n2)
     assert kinds(verdict) == {"acknowledged entries are kept"}
     assert found(verdict, "acknowledged entries are kept").explanation == (
-        "n0 acknowledged to client c9 entry 4 of term 1, which it did not know to be committed"
+        "n0 acknowledged entry 4 of term 1 to client c9, although it did not know that it was"
+        " committed"
         " (its commit point was index 3)"
     )
 
@@ -554,7 +555,10 @@ def test_of_two_entries_at_one_place_the_one_that_the_leader_did_not_write_is_bl
     n1.append(1, 5)
     n0.append(1)
     anomaly = found(judge(n0, n1, n2), "entries come from leaders")
-    assert anomaly.explanation == "n1 stored another entry 4 of term 1 than n0, the leader, wrote"
+    assert (
+        anomaly.explanation
+        == "n1 stored an entry 4 of term 1 that differs from the one that leader n0 wrote"
+    )
     assert anomaly.nodes == ("n1",)
     assert anomaly.since == anomaly.at == n1.events[-1].at
 
@@ -565,8 +569,7 @@ def test_a_follower_that_stores_an_entry_twice_is_told_so() -> None:
         node.append(1, 72)
     anomaly = found(judge(n0, n1, n2), "entries come from leaders")
     assert anomaly.explanation == (
-        "n1 appended entry 5 of term 1, which n0, the leader, never wrote:"
-        " its entry 4 a second time"
+        "n1 appended entry 5 of term 1, which n0, the leader, never wrote: it is a copy of entry 4"
     )
 
 

@@ -184,7 +184,7 @@ def kinds(text: str, workload: str) -> set[str]:
             "Lost update on x: process 1 read [] and wrote x, without having seen what process 0 "
             "wrote in between",
         ),
-        ("G0", "transactions overwrote each other in a circle (processes 0 and 1 on x and y)"),
+        ("G0", "transactions overwrote each other in a cycle (processes 0 and 1 on x and y)"),
         ("G1a", "process 1 read x -> [1], but process 0, which wrote 1, had failed"),
     ],
 )

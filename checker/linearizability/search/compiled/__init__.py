@@ -12,8 +12,8 @@ is fast where the first guesses are good, and slow where many configurations mus
 That search alternates with a second one until either is done.  The second works breadth first, and
 the rest of this page explains it.  It is another algorithm of Lowe's, just-in-time linearization.
 It goes through the events in time order and keeps all configurations that explain them so far.
-Only when an operation returns must each configuration have linearized it, if need be after others.
-So:
+Only when an operation returns must each configuration have linearized it, possibly after other open
+operations.  This has three consequences:
 
 * A configuration needs bits only for operations that are open.  Memory depends on how many are
   open at one time, not on how long the history is.
@@ -67,18 +67,19 @@ These rows are kept after each event, with the bits of c, b and a from left to r
 * c is invoked.  An observer is linearized as soon as the state fits its answer.  The state is nil
   and not 1, so c gets its bit in ``owed``.
 * b returns, so every row must have linearized it now.  Either b alone comes next, and c still waits
-  for the state 1; or a comes too, and c is satisfied at once.  For the latter only the order b, a
-  is tried: nobody reads 2, so b can go right before a, which overwrites it unseen (rule 7 in
-  ``kernel.py``).  The bit of b is cleared in both rows, as its slot is free again.  The bit of a
-  stays, as a is still open.
+  for the state 1; or a comes too, and c is satisfied immediately.  In the second case, only the
+  order "b, a" is tried: nobody reads 2, so b can go right before a, which overwrites it unseen
+  (rule 7 in ``kernel.py``).  The bit of b is cleared in both rows, as its slot is free again.  The
+  bit of a stays, as a is still open.
 * c returns.  The first row has linearized it.  The second row must linearize a for that, and then
   equals the first, so one row is left.
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last
   event, so the history is linearizable, in the order b, a, c.
 
 Had c read 3, no row could have linearized it when it returned.  The search would be stuck at c,
-and the states of the rows, 1 and 2, would be the reasons.  Had a crashed, it would have lane 0
-instead of a slot, and the row with state 1 would have 1 in ``used`` instead of a bit in ``done``.
+and the states of the rows, 1 and 2, would be the reasons.  If operation a had crashed, it would
+have lane 0 instead of a slot, and the row with state 1 would have 1 in ``used`` instead of a bit in
+``done``.
 
 The files
 ---------

@@ -37,11 +37,11 @@ A register holds nil.  There are three answered operations:
 
     row                      deadline
     nil, first 0, done ---   return of 0   The read does not fit yet.  Guess that 0 comes next:
-    1,   first 1, done --2   return of 1   The read fits at once.  Now 1 must follow:
+    1,   first 1, done --2   return of 1   The read fits already.  Now 1 must follow:
     2,   first 3                           All are linearized, in the order 0, 2, 1.
 
 Had operation 2 read 3, it would have blocked every order.  The latest deadline of all rows would
-have been its return: what had returned before can be explained, and this cannot.
+have been its return: all earlier returns can be explained, but this one cannot.
 """
 
 from __future__ import annotations

@@ -67,7 +67,7 @@ _WIDER: Final = 4
 _ATTEMPTS: Final = 4
 """The number of retries of a stuck search from a recent snapshot, with ever more configurations."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
-"""The attempt at which to look first for a proof in the operations nearby, or by counting."""
+"""The attempt that begins by looking for a proof by counting, or in the nearby operations."""
 _FARTHER: Final = 4
 """The factor by which each further attempt starts farther back."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
@@ -76,10 +76,10 @@ _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
 """The number of configurations that may be made for each size: a tenth of a second."""
 _EVENTS_BETWEEN: Final = 256
-"""Events between two snapshots to which the search may go back."""
+"""The number of events between two snapshots; the search can go back to a snapshot."""
 _EVENTS_BETWEEN_MAX: Final = 1024
-"""Events between snapshots while the search is easy; a kernel call then costs as much as ten
-events."""
+"""The number of events between snapshots while the search is easy.  It is larger because the
+overhead of a kernel call then equals the work of ten events."""
 _EASY_ROWS: Final = 4
 """The search is easy where it keeps no more configurations than this."""
 _ROWS_AT_FIRST: Final = 1 << 12
@@ -89,7 +89,7 @@ WORK: Final = 1 << 17
 GUESSES_PER_OP: Final = 4
 """The configurations per operation that the depth-first search may make in its first turn."""
 _WORK_PER_STATE: Final = 50
-"""The number of configurations that may be made for each one that may be kept."""
+"""The search may make this many times as many configurations as it may keep at one time."""
 
 
 def decide(
@@ -134,8 +134,8 @@ def _decide_each(
 ) -> Answer[Refuted]:
     """Judge each object in ``part`` by itself; return the worst answer, with no linearization.
 
-    Setting up a search costs more than most objects do.  So one depth-first search first guesses
-    orders for many objects, and only where that fails are they halved, down to single ones.
+    For most objects, setting up a search costs more than running it.  So one depth-first search
+    tries many objects together.  If it fails, the group is halved, down to single objects.
     """
     assert not traced, "a traced search does not split objects"
     explored = 0

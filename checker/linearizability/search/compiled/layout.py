@@ -49,9 +49,9 @@ class Operations:
     """The operations of one object that did not fail, as arrays, ascending by invocation.
 
     ``need``, ``put`` and ``asks`` are per kind, see ``Problem``.  The other arrays are per op; an
-    op's *row* is its position in them.  ``part`` tells the objects apart if several are judged at
-    once.  ``early`` marks ops that may have happened before all others.  The values of a register
-    have numbers below ``values``.  ``steps`` has precomputed state transitions, if any.
+    op's *row* is its position in them.  ``part`` tells the objects apart if several are judged
+    together.  ``early`` marks ops that may have happened before all others.  The values of a
+    register have numbers below ``values``.  ``steps`` has precomputed state transitions, if any.
     """
 
     mode: int

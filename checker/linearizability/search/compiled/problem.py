@@ -122,7 +122,7 @@ class Memory(NamedTuple):
     package's docstring shows a row.  ``pool`` has those made at the current return, and is a
     hash table keyed by state and ``done`` bits: ``heads`` has the first row of each bucket, valid
     only where ``stamps`` has the number of this return, so that the table is never cleared;
-    ``pool_next`` chains the others.  ``pool_flag`` tells what became of a row.
+    ``pool_next`` chains the others.  ``pool_flag`` records what became of a row.
 
     A traced search records each row's linearization (its *order*) as a linked list;
     ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)

@@ -2,9 +2,9 @@
 
 The package's docstring shows a row; rules are numbered as in ``kernel.py``.
 
-Numba recompiles a cached kernel only if the file that defines it has changed.  Commands and tests
-make up for that (``harness/kernel_cache.py``).  Elsewhere, touch ``kernel.py`` after a change in
-this file.
+Numba recompiles a cached kernel only if the file that defines it has changed.  Hearsay's commands
+and tests work around that (``harness/kernel_cache.py``).  In any other program, touch ``kernel.py``
+after a change in this file.
 """
 
 from __future__ import annotations

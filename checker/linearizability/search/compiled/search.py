@@ -25,7 +25,7 @@ from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.columns import Columns, Int64s
 from hearsay.histories.op import FOREVER, Op, changed
 
-_OPEN: Final = Indeterminate("open at an end of the stretch")
+_OPEN: Final = Indeterminate("in flight at the start or end of the interval shown")
 
 
 def search_window(

@@ -1,8 +1,8 @@
 """Precompute what operations on texts and sets do, so that the model need not be asked.
 
 Texts: Most texts that appends can make are never read.  They are all alike: whatever is appended,
-no read can follow before the next write.  So they are one state, *lost*.  The other states are the
-texts that were read, and the texts that appends can turn into one of these.
+no read can follow before the next write.  So they share one state, called *lost*.  The other states
+are the texts that were read, and the texts that appends can turn into one of these.
 
 Sets: If no op reads the whole set, each element is an object of its own, either present or absent.
 """

@@ -104,7 +104,7 @@ def test_the_value_of_a_failed_write_must_not_be_seen() -> None:
     assert anomaly.evidence == (1, 2)
     assert "process 1 read 7 at event 6" in anomaly.explanation
     assert (
-        "its only source failed and must never have taken effect: process 5's write of 7 at "
+        "its only source failed and so must not take effect: process 5's write of 7 at "
         "event 3 (not leader)"
     ) in anomaly.explanation
 
@@ -317,7 +317,7 @@ def test_two_holders_are_found_among_many_who_took_turns() -> None:
         assert isinstance(verdict, Invalid)
         anomaly = verdict.anomalies[0]
         assert len(anomaly.evidence) == 2
-        assert "held the lock at once" in anomaly.explanation
+        assert "held the lock at the same time" in anomaly.explanation
         assert anomaly.explanation.endswith("and neither had begun to release it by then")
 
 
@@ -520,7 +520,7 @@ def test_where_no_sentence_fits_it_says_who_can_have_written_what_was_seen() -> 
         r"no order of the \d+ operations shown, whatever the state before, explains that process "
         r"950 read 4 between \S+ s and \S+ s: the register held 2, .*; 4 can only have come from "
         r"process 956's change from 3 to 4, but no order that explains the other answers has that "
-        r"as the last change before",
+        r"as the last change before this operation",
         anomaly.explanation,
     )
 
