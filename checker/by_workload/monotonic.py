@@ -26,14 +26,13 @@ class MonotonicChecker:
     """Check that the numbers that clients see never decrease.  Nil is less than a positive number.
 
     1. No process sees a smaller value of a key, in a read or in the answer of an increment, than it
-       had seen before.  If ``realtime`` is set, it sees no less than any process had seen in a call
-       that ended before this one began.
+       had seen before.  It sees no less than any process had seen in a call that ended before this
+       one began.
     2. Reads of several keys can be put in one order in which no key shrinks.
 
     Cost: O(n log n).
     """
 
-    realtime: bool = True
     name: str = "monotonic"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
@@ -42,7 +41,7 @@ class MonotonicChecker:
         found: list[Anomaly] = []
         for key, seen in by_key.items():
             tally.compare(sum(number != _NIL for _, number in seen))
-            found += _shrinking(key, seen, self.realtime)
+            found += _shrinking(key, seen)
         if not found and (cycle := _cycle(together)):
             found.append(_crossed(cycle))
         return concluded(found, tally.observed(history), counted(len(by_key), "key"))
@@ -87,13 +86,13 @@ def _numbers(answers: dict[str, Value]) -> dict[str, _Number]:
     }
 
 
-def _shrinking(key: str, seen: list[tuple[Op, _Number]], realtime: bool) -> Iterator[Anomaly]:
+def _shrinking(key: str, seen: list[tuple[Op, _Number]]) -> Iterator[Anomaly]:
     by_completion = sorted(seen, key=lambda each: each[0].completed)
     of_process: dict[int, tuple[Op, _Number]] = {}
     ended = 0
     highest: tuple[Op, _Number] | None = None
     for op, value in seen:
-        while realtime and by_completion[ended][0].completed < op.invoked:
+        while by_completion[ended][0].completed < op.invoked:
             if highest is None or by_completion[ended][1] > highest[1]:
                 highest = by_completion[ended]
             ended += 1

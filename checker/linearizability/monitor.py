@@ -8,12 +8,11 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeAlias
 
 from hearsay.checker.base import Budget, Model, State
-from hearsay.checker.linearizability.answer import Undecided
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.search import OpenSearch, Stuck
 from hearsay.checker.models.nondeterministic import Specification, as_model
-from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, concluded
-from hearsay.histories.call import Call, Failed, Indeterminate, Outcome, observes
+from hearsay.checker.verdict import Anomaly
+from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
 from hearsay.histories.notation import clock_for, describe_key, describe_op
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 
@@ -50,14 +49,8 @@ class LinearizabilityMonitor(Generic[State]):
         self._keys: dict[str, _Key[State]] = {}
         self._in_flight: dict[ProcessId, tuple[int, Call, Nanos]] = {}
         self._count = 0
-        self._observed = 0
         self._anomaly: Anomaly | None = None
-        self._given_up: dict[str, tuple[Op, Undecided]] = {}
-
-    @property
-    def violation(self) -> Anomaly | None:
-        """Return the first violation, or None.  Nothing is judged after it."""
-        return self._anomaly
+        self._given_up: set[str] = set()
 
     def invoked(self, process: ProcessId, call: Call, at: Nanos) -> Anomaly | None:
         """Record that a process made a call; return the violation if one is certain now.
@@ -86,32 +79,6 @@ class LinearizabilityMonitor(Generic[State]):
             )
         )
         return self._judge(self._horizon(at))
-
-    def finish(self) -> Verdict:
-        """Judge the rest of the run; calls still in flight count as indeterminate."""
-        for process, (index, call, began) in self._in_flight.items():
-            self._keep(
-                Op(
-                    index=index,
-                    process=process,
-                    call=call,
-                    outcome=Indeterminate("the run ended"),
-                    invoked=began,
-                    completed=FOREVER,
-                )
-            )
-        self._in_flight.clear()
-        self._judge(FOREVER)
-        given_up = self._given_up if self._anomaly is None else {}
-        for key, (op, undecided) in given_up.items():
-            return Inconclusive(
-                undecided.cause,
-                f"key {describe_key(key)} is undecided: gave up at op {op.index} "
-                f"({describe_op(op)}) after {undecided.configurations:,} configurations",
-            )
-        observed = Observations(used=self._observed, what="answers that revealed state")
-        found = () if self._anomaly is None else (self._anomaly,)
-        return concluded(found, observed, "checked during the run")
 
     def kept(self) -> int:
         """Return the number of operations that are in flight or wait to be judged."""
@@ -142,13 +109,12 @@ class LinearizabilityMonitor(Generic[State]):
                 if not is_completion:
                     key.search.invoke(op, self._predecessor(key, op))
                     continue
-                self._observed += observes(op.call, op.outcome)
                 found = key.search.complete(op)
                 if isinstance(found, Stuck):
                     self._anomaly = _anomaly(name, found)
                     return self._anomaly
                 if found is not None:
-                    self._given_up[name] = op, found
+                    self._given_up.add(name)
                     break
         return None
 

@@ -87,10 +87,6 @@ class RaftMonitor:
         while [waiting for waiting in self._waiting if waiting.resume()]:
             self._waiting = [w for w in self._waiting if w.awaited is not None]
 
-    @property
-    def violated(self) -> bool:
-        return bool(self._findings)
-
     def anomalies(self) -> tuple[Anomaly, ...]:
         """Return one anomaly for each invariant that was found violated so far."""
         return self._findings.anomalies()

@@ -23,7 +23,7 @@ from hearsay.harness.run.store import CAMPAIGNS, RunDirectory
 from hearsay.harness.wall_clock import utc_now
 
 FILE_NAME: Final = ".index.sqlite"
-LAYOUT: Final = 4
+LAYOUT: Final = 5
 """Version of the table's columns.  A table of another version is rebuilt."""
 
 NOT_JUDGED: Final = "not judged"
@@ -62,10 +62,8 @@ class RunSummary:
     seed: int
     nodes: int
     faults: tuple[str, ...]
-    time_s: float
     system: str
     bug: str
-    reads: str
     simulated: bool
     verdict: str
     sentence: str
@@ -176,12 +174,6 @@ class RunIndex:
     def size(self) -> int:
         """Return how many bytes all runs take on the disk."""
         return int(self._database.execute("select sum(size) from run").fetchone()[0] or 0)
-
-    def named(self, name: str) -> RunSummary | None:
-        """Return the run with exactly this name."""
-        query = f"select {', '.join(_COLUMNS)} from run where name = ?"  # noqa: S608  Our own words.
-        row = self._database.execute(query, (name,)).fetchone()
-        return None if row is None else _summary(row)
 
     def values(self, column: str) -> tuple[str, ...]:
         """Return all values of "workload", "bug" or "campaign", in alphabetical order."""
@@ -358,10 +350,8 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
             seed=0,
             nodes=0,
             faults=(),
-            time_s=0.0,
             system="",
             bug="",
-            reads="",
             simulated=False,
             verdict=UNREADABLE,
             sentence=str(error),
@@ -377,10 +367,8 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         seed=config.seed,
         nodes=config.nodes,
         faults=config.faults,
-        time_s=config.time_s,
         system=config.system or "",
         bug=config.bug or "",
-        reads=config.reads,
         simulated=record.world is not None,
         verdict=judgement.verdict,
         sentence=judgement.sentence,

@@ -71,8 +71,6 @@ class _Search:
         self._edges = len(polygraph.src)
         self._src, self._dst = polygraph.src, polygraph.dst
         self._first = self._second = np.empty(0, dtype=np.int32)
-        self.tried = 0
-        """The number of assumptions made so far about the order of two writes."""
 
     def executes(self) -> bool:
         """Return whether executing the transactions one after another finds an order."""
@@ -106,7 +104,6 @@ class _Search:
 
     def _choose(self, a: int, b: int) -> None:
         """Assume that entry ``a`` was written before ``b``; ``_prune`` finds what follows."""
-        self.tried += 1
         graph, writer = self._polygraph, self._polygraph.accesses.writer
         self._reserve(1)
         self._src[self._edges] = graph.commit[writer[a]]

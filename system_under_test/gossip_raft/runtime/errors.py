@@ -12,7 +12,6 @@ class ConfigurationError(LiveError, ValueError):
 
     def __init__(self, file: Path, field: str, problem: str) -> None:
         super().__init__(f"{file}: {field}: {problem}" if field else f"{file}: {problem}")
-        self.file = file
         self.field = field
         self.problem = problem
 
@@ -38,7 +37,6 @@ class CorruptLog(StorageError):
 
     def __init__(self, file: Path, offset: int, problem: str) -> None:
         super().__init__(f"{file}: offset {offset}: {problem}")
-        self.file = file
         self.offset = offset
 
 

@@ -11,7 +11,6 @@ from hearsay.checker.base import Budget, Model
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
@@ -36,16 +35,18 @@ def events_of(history: History) -> list[tuple[Nanos, bool, Op]]:
     return [(at, is_outcome, op) for at, _, is_outcome, op in events]
 
 
-def feed(monitor: LinearizabilityMonitor[Any], history: History) -> int:
-    """Show the whole history to ``monitor``; return the most operations that it kept at a time."""
-    most = 0
+def feed(monitor: LinearizabilityMonitor[Any], history: History) -> tuple[bool, int]:
+    """Show the whole history; return whether it was reported, and the most operations kept."""
+    most, found = 0, []
     for at, is_outcome, op in events_of(history):
         if is_outcome:
-            monitor.completed(op.process, op.outcome, at)
+            found.append(monitor.completed(op.process, op.outcome, at))
         else:
-            monitor.invoked(op.process, op.call, at)
+            found.append(monitor.invoked(op.process, op.call, at))
         most = max(most, monitor.kept())
-    return most
+    # One more call, after all others, lets the monitor judge the last answers.
+    found.append(monitor.invoked(ProcessId(0), history.ops[0].call, FOREVER))
+    return any(found), most
 
 
 @pytest.mark.parametrize("name", VOCABULARIES)
@@ -58,10 +59,9 @@ def test_it_agrees_with_the_definition(name: str, histories: int) -> None:
         shape = rng.choice((Shape(ops=8, spread=6), Shape(ops=7, spread=0)))
         history = random_history(rng, shape, vocabulary, model, (0.0, 0.3)[number % 2])
         monitor = LinearizabilityMonitor(model, Budget())
-        feed(monitor, history)
-        verdict = monitor.finish()
+        is_reported, _ = feed(monitor, history)
         expected = is_linearizable(history.ops, model)
-        assert isinstance(verdict, Invalid) != expected, print_history(history)
+        assert is_reported != expected, print_history(history)
         bad += not expected
     assert bad
 
@@ -76,7 +76,6 @@ def test_a_stale_read_is_reported_while_the_run_goes_on() -> None:
     assert anomaly is not None
     assert anomaly.evidence == (1,)
     assert "the register held 1" in anomaly.details[0]
-    assert monitor.violation == anomaly
 
 
 def test_what_a_call_in_flight_may_still_explain_is_not_reported() -> None:
@@ -85,26 +84,25 @@ def test_what_a_call_in_flight_may_still_explain_is_not_reported() -> None:
     monitor.invoked(ProcessId(1), Read("x"), Nanos(2))
     assert monitor.completed(ProcessId(1), Ok((1,)), Nanos(3)) is None
     assert monitor.completed(ProcessId(0), Indeterminate("timed out"), Nanos(9)) is None
-    assert isinstance(monitor.finish(), Valid)
+    assert monitor.invoked(ProcessId(1), Read("x"), Nanos(10)) is None
 
 
 def test_memory_is_bounded_by_what_is_open() -> None:
     rng = random.Random(8)
     history = correct_history(rng, Shape(ops=3000, processes=5, values=None, unknown=0, failed=0))
     monitor = LinearizabilityMonitor(CasRegister(), Budget())
-    most = feed(monitor, history)
-    assert isinstance(monitor.finish(), Valid)
+    is_reported, most = feed(monitor, history)
+    assert not is_reported
     assert most < 60
 
 
-def test_a_spent_budget_gives_a_key_up_and_says_so() -> None:
+def test_a_spent_budget_gives_a_key_up() -> None:
     lines = [f"{number}: write x {number} [1, 1000]" for number in range(12)]
     lines += [f"{50 + number}: read x -> {number} [1, 2000]" for number in range(12)]
     monitor = LinearizabilityMonitor(CasRegister(), Budget(states_max=50))
-    feed(monitor, parse_history("\n".join(lines)))
-    verdict = monitor.finish()
-    assert isinstance(verdict, Inconclusive)
-    assert "key x is undecided: gave up at op" in verdict.detail
+    lines.append("99: read x -> 99 [3000, 3001]")
+    is_reported, _ = feed(monitor, parse_history("\n".join(lines)))
+    assert not is_reported
 
 
 def test_a_foreign_call_is_an_error() -> None:

@@ -118,11 +118,11 @@ class ClusterMachine(RuleBasedStateMachine):
             new += [(event.at, node, event) for event in node_events(trace[since:])]
         for _, node, event in sorted(new, key=lambda item: item[0]):
             self.monitor.feed(node, event)
-        assert not self.monitor.violated, self.monitor.anomalies()
+        assert not self.monitor.anomalies()
         assert not self.deaths
 
     def teardown(self) -> None:
-        if self.cluster is None or self.monitor.violated or self.deaths:
+        if self.cluster is None or self.monitor.anomalies() or self.deaths:
             return
         done(heal_all(self._cluster))
         scheduler = self._cluster.scheduler
