@@ -43,7 +43,7 @@ def conclude(
     analysis = stored.analysis
     verdict = analysis.verdict
     for warning in analysis.warnings:
-        console.print(f"warning: {warning}", style="yellow", markup=False)
+        console.print(f"warning: {warning}", style="yellow")
     code = of_verdict(verdict)
     is_invalid = isinstance(verdict, Invalid)
     width = screen_width(console)
@@ -65,7 +65,7 @@ def conclude(
     parts = (counts, ""), (vain, "yellow"), ([said], style), (proof, ""), (unsaved, "yellow")
     for lines, colour in (*parts, (last, ""), (more, "")):
         for line in lines:
-            console.print(line, style=colour, markup=False)
+            console.print(line, style=colour)
     return code
 
 

@@ -14,7 +14,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 def list_bugs(console: Console) -> ExitCode:
     """Print the name of each bug, and what it does."""
     for name, mutant in CATALOGUE.items():
-        console.print(f"{name:20} {mutant.summary}", markup=False)
+        console.print(f"{name:20} {mutant.summary}")
     return ExitCode.VALID
 
 

@@ -104,12 +104,12 @@ def _conclude(answer: Results | Unavailable | Lost, success: str) -> ExitCode:
     console = Terminal()
     match answer:
         case Results():
-            console.print(success, markup=False)
+            console.print(success)
             return ExitCode.VALID
         case Unavailable(reason=reason):
             raise BadInput(f"the cluster refused, and nothing was changed: {reason}")
         case Lost(reason=reason):
-            console.print(f"the outcome is unknown: {reason}", markup=False)
+            console.print(f"the outcome is unknown: {reason}")
             return ExitCode.INCONCLUSIVE
         case _:
             assert_never(answer)
@@ -155,7 +155,7 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
     stop = asyncio.Event()
 
     def died(death: Death) -> None:
-        console.print(str(death), style="red", markup=False)
+        console.print(str(death), style="red")
         stop.set()
 
     secured(known, spec.id)
@@ -173,7 +173,7 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
             address = started.address
             if started.metrics is not None:
                 scheme = "http" if known.tls is None else "https"
-                console.print(f"{spec.id}  {scheme}://{started.metrics}/metrics", markup=False)
+                console.print(f"{spec.id}  {scheme}://{started.metrics}/metrics")
             # Asked only after the start: if the node is a member already, the others may need its
             # vote to have a leader who can answer.
             if spec.id not in (await administrator.membership(ASK_TIMEOUT_S)).members:
@@ -186,8 +186,7 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
             if voter.done():
                 console.print(
                     f"{spec.id}  is a voter now  (Ctrl-C stops it; it stays a member until it is"
-                    " removed)",
-                    markup=False,
+                    " removed)"
                 )
             voter.cancel()
         await stopped

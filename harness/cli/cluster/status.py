@@ -80,7 +80,6 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
         console.print(
             f"no node of {configuration.file} answers; 'hearsay cluster up' starts them",
             style="red",
-            markup=False,
         )
     return ExitCode.ENVIRONMENT
 

@@ -101,7 +101,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
                 )
             rebuild = asyncio.run(has_held_an_election(known))
             how = "copies the others' data before it votes" if rebuild else "starts as a new node"
-            Terminal().print(f"{node} has no data, so it {how}.", markup=False)
+            Terminal().print(f"{node} has no data, so it {how}.")
         return asyncio.run(_serve(known, data, (node,), rebuild=rebuild))
 
 
@@ -143,7 +143,7 @@ def _secure(known: Configuration) -> None:
     if known.tls is not None:
         new = "" if known.tls.exists() else "  (new; other machines need a copy of these)"
         secured(known)
-        Terminal().print(f"certificates  {known.tls}{new}", markup=False)
+        Terminal().print(f"certificates  {known.tls}{new}")
 
 
 def _mark(data: Path, node: NodeId) -> Path:
@@ -167,7 +167,7 @@ async def _serve(
 
     def died(death: Death) -> None:
         nonlocal alive
-        console.print(str(death), style="red", markup=False)
+        console.print(str(death), style="red")
         alive -= 1
         if not alive:
             stop.set()
@@ -197,9 +197,9 @@ async def _serve(
         for node, started in (await cluster.start_all(rebuild=rebuild)).items():
             _mark(data, node).touch()
             seen = "" if started.metrics is None else f"  {scheme}://{started.metrics}/metrics"
-            console.print(f"{node}  {started.address}{seen}", markup=False)
+            console.print(f"{node}  {started.address}{seen}")
         if with_gateway:
-            console.print(f"gateway  {scheme}://{await gateway.start()}", markup=False)
+            console.print(f"gateway  {scheme}://{await gateway.start()}")
         console.print("Press Ctrl-C to stop.")
         await stop.wait()
     finally:

@@ -248,9 +248,9 @@ def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], exp
         said = in_rows(said, 4, width) if isinstance(verdict, Invalid) else said
         left = SCREEN_ROWS - rows_of([said, *last], width)
         lines = failure_lines(verdicts, history, explain, width=width, rows_max=left)
-    console.print(said, style=f"bold {COLOURS[word(verdict)]}", markup=False)
+    console.print(said, style=f"bold {COLOURS[word(verdict)]}")
     for line in (*lines, *last):
-        console.print(line, markup=False)
+        console.print(line)
 
 
 def _remarks(

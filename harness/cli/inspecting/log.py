@@ -83,11 +83,7 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
     if not lines:
         console.print("No line matches.")
     for path, count in log.untimed.items():
-        console.print(
-            f"(left out: {counted(count, 'line')} of {path} without a time)",
-            style="dim",
-            markup=False,
-        )
+        console.print(f"(left out: {counted(count, 'line')} of {path} without a time)", style="dim")
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")
     return ExitCode.VALID

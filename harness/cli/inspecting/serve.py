@@ -34,7 +34,7 @@ def serve_store(store: Path, port: int) -> ExitCode:
         ) from error
     with listener:
         address = f"http://{LOOPBACK}:{listener.getsockname()[1]}/"
-        Terminal().print(f"serving {store.resolve()} at {address} (Ctrl-C stops it)", markup=False)
+        Terminal().print(f"serving {store.resolve()} at {address} (Ctrl-C stops it)")
         server = uvicorn.Server(
             uvicorn.Config(pages(store.resolve()), log_level="warning", access_log=False)
         )

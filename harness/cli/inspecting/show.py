@@ -59,20 +59,20 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
         )
         return _code(verdict)
     console = Terminal()
-    console.print(f"{run.path}", style="bold", markup=False)
-    console.print(record.command, markup=False)
+    console.print(f"{run.path}", style="bold")
+    console.print(record.command)
     console.print(f"started {record.started}, code {record.commit or 'unknown'}", style="dim")
     if verdict is None:
         console.print("Not judged yet.", style="yellow")
     else:
         said, style = styled(verdict, sentence(verdict), record.config.bug)
-        console.print(said, style=style, markup=False)
+        console.print(said, style=style)
     operations = Table("function", "ok", "failed", "unknown", "p50 ms", "p99 ms", "max ms")
     for f, counts in measured.by_function.items():
         operations.add_row(f, *_cells(counts), *_latency_cells(measured.latency.get(f)))
     console.print(operations)
     for line in reason_lines(reasons):
-        console.print(line, markup=False)
+        console.print(line)
     faults = Table("from s", "to s", "fault", "nodes", "detail", "what it did")
     for fault in history.faults:
         faults.add_row(
@@ -85,8 +85,8 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
         )
     console.print(faults)
     for line in fault_lines(journal.events):
-        console.print(line, style="yellow", markup=False)
-    console.print(f"report {run.report}", markup=False)
+        console.print(line, style="yellow")
+    console.print(f"report {run.report}")
     return _code(verdict)
 
 
@@ -111,11 +111,11 @@ def _explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     verdicts = read_verdicts(run.verdict)
     console = Terminal()
     verdict = combine(verdicts.values())
-    console.print(sentence(verdict), style=f"bold {COLOURS[word(verdict)]}", markup=False)
+    console.print(sentence(verdict), style=f"bold {COLOURS[word(verdict)]}")
     for line in explanation_lines(verdicts, _history(run)):
-        console.print(line, markup=False)
-    console.print(f"report  {run.report}", markup=False)
-    console.print(f"repeat  {run.read_record().command}", markup=False)
+        console.print(line)
+    console.print(f"report  {run.report}")
+    console.print(f"repeat  {run.read_record().command}")
     return _code(verdict)
 
 

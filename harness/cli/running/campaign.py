@@ -174,7 +174,7 @@ class _Screen:
         self._counts.update(ran.verdict for ran in before.values())
         goes_on = f", {len(before):,} of them made before the interruption" if before else ""
         self._console.print(
-            f"campaign {directory.name}: {counted(len(self._tasks), 'run')}{goes_on}", markup=False
+            f"campaign {directory.name}: {counted(len(self._tasks), 'run')}{goes_on}"
         )
 
     def __enter__(self) -> Self:
@@ -221,7 +221,6 @@ class _Screen:
         self._console.print(
             f"{self._tasks[ran.task].title}: {ran.sentence}",
             style=COLOURS.get(ran.verdict, "magenta"),
-            markup=False,
         )
         if failing == SHOWN_MAX:
             self._console.print("... the page will list all further failures", style="dim")
@@ -241,11 +240,11 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
         width = screen_width(console)
         groups = fitted(groups, width, SCREEN_ROWS - rows_of((line for line, _ in last), width))
     for title, *lines in groups:
-        console.print(title, style="bold", markup=False)
+        console.print(title, style="bold")
         for line in lines:
-            console.print(line, markup=False)
+            console.print(line)
     for line, colour in last:
-        console.print(line, style=colour, markup=False)
+        console.print(line, style=colour)
 
 
 def _group_lines(group: FailureGroup) -> list[str]:

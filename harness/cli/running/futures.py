@@ -53,7 +53,7 @@ def try_futures(
     with interrupted_once(), Crew(partial(_judge, command, store, arguments), jobs) as crew:
         results = _in_order(crew.spread(trials), seeds)
         interrupted = show(console, results, len(seeds), tally)
-    console.print(_summary(until_s, tally), style="bold", markup=False)
+    console.print(_summary(until_s, tally), style="bold")
     if interrupted:
         console.print("interrupted", style="yellow")
         tally.codes.append(ExitCode.INCONCLUSIVE)

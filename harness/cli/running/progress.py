@@ -110,7 +110,7 @@ class StatusLine:
                 assert_never(event)
 
     def _say(self, time: Nanos, text: str, style: str = "dim") -> None:
-        self._console.print(f"{time / 1e9:6.1f} s  {text}", style=style, markup=False)
+        self._console.print(f"{time / 1e9:6.1f} s  {text}", style=style)
 
     def _line(self) -> Table:
         seconds = self._now() / 1e9

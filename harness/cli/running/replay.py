@@ -44,8 +44,7 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
         code, again = _simulated(plan, runs, command, arguments, console)
         console.print(
             f"This simulated run is close to {first.path.name}, but not the same."
-            f" 'hearsay replay {again.path.name}' repeats it exactly.",
-            markup=False,
+            f" 'hearsay replay {again.path.name}' repeats it exactly."
         )
         return code
     if simulated:
@@ -54,12 +53,11 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
         )
     code, again = _simulated(read_plan(first), runs, record.command, arguments, console)
     if first.journal.read_bytes() == again.journal.read_bytes():
-        console.print(f"The journal is identical to that of {first.path.name}.", markup=False)
+        console.print(f"The journal is identical to that of {first.path.name}.")
     else:
         console.print(
             f"The journal differs from that of {first.path.name}: the code has changed since.",
             style="yellow",
-            markup=False,
         )
     return code
 

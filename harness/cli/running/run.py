@@ -138,7 +138,7 @@ def run_one(
     system, config = prepare(config, schedule)
     clock, meanwhile = RunClock(), Terminal(quiet=True) if quiet else console
     run = store.create(record_of(config, config.command(), arguments, clock.began_at))
-    meanwhile.print(f"seed {config.seed}, run {run.path}", markup=False)
+    meanwhile.print(f"seed {config.seed}, run {run.path}")
     has_failed = False
     try:
         with StatusLine(meanwhile, config, clock.now) as progress:
@@ -163,12 +163,12 @@ def run_one(
     except KeyboardInterrupt:
         if not run.verdict.exists():
             said = f"The run is stored, but not judged; to judge it: hearsay check {run.path}"
-            console.print(said, style="yellow", markup=False)
+            console.print(said, style="yellow")
         raise
     finally:
         if system is not None and not has_failed:  # A database may write hundreds of megabytes.
             run.drop_data()
     if incomplete is not None:
-        console.print(f"The run is incomplete: {incomplete.reason}.", style="yellow", markup=False)
+        console.print(f"The run is incomplete: {incomplete.reason}.", style="yellow")
         code = worst((code, incomplete.code))
     return MadeRun(run=run, code=code, is_cut_short=incomplete is not None)

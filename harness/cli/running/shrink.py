@@ -64,7 +64,7 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
     else:
         plan = read_plan(first)
         failures = _wanted(failures_in(simulate(plan).verdicts(judging())), chosen.anomaly, first)
-    console.print(f"shrinking {first.path.name}", markup=False)
+    console.print(f"shrinking {first.path.name}")
     with console.status("") as status:
         shrinking = Shrinking(
             plan,
@@ -82,7 +82,7 @@ def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -
     )
     regression = regression_of(shrinking.best, shrinking.failure)
     for line in regression.story:
-        console.print(f"  {line}", markup=False)
+        console.print(f"  {line}")
     words = ["hearsay", "shrink", first.path.name]
     words += [] if chosen.anomaly is None else ["--anomaly", chosen.anomaly]
     record = record_of(

@@ -169,7 +169,7 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
     draw_plan(seeds[0], chosen.given)  # Reports impossible options before anything runs.
     jobs = min(chosen.jobs or len(os.sched_getaffinity(0)), len(seeds))
     if remark := remark_on_one_seed(chosen.seeds):
-        console.print(remark, markup=False)
+        console.print(remark)
     clock, tally = RunClock(), SeedTotals()
     explorer = explorer_kind(partial(draw_plan, given=chosen.given))
     with interrupted_once():
@@ -190,9 +190,7 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
             _say_proof(console, tally.invalid, tally)
         bug = chosen.given.get("bug")
         if bug is not None and not tally.verdicts["invalid"]:
-            console.print(
-                unseen(bug, "any of these runs"), style=COLOURS["inconclusive"], markup=False
-            )
+            console.print(unseen(bug, "any of these runs"), style=COLOURS["inconclusive"])
     if interrupted:
         console.print("interrupted", style="yellow")
         tally.codes.append(ExitCode.INCONCLUSIVE)
@@ -288,13 +286,9 @@ def show(
 
 
 def _say_failure(console: Console, judged: JudgedSeed) -> None:
-    console.print(
-        f"seed {judged.seed}: {judged.sentence}",
-        style=f"bold {COLOURS[judged.verdict]}",
-        markup=False,
-    )
-    console.print(f"  run     {judged.run}", markup=False)
-    console.print(f"  repeat  {judged.command}", markup=False)
+    console.print(f"seed {judged.seed}: {judged.sentence}", style=f"bold {COLOURS[judged.verdict]}")
+    console.print(f"  run     {judged.run}")
+    console.print(f"  repeat  {judged.command}")
 
 
 def _say_proof(console: Console, judged: JudgedSeed, tally: SeedTotals) -> None:
@@ -306,9 +300,9 @@ def _say_proof(console: Console, judged: JudgedSeed, tally: SeedTotals) -> None:
     said = in_rows(f"{which}, first seed {judged.seed}: {judged.sentence}", 4, width)
     last = [f"report  {run.report}", f"repeat  {judged.command}"]
     left, others = SCREEN_ROWS - rows_of([said, *last], width), f"hearsay explain {run.path}"
-    console.print(said, style=f"bold {COLOURS[judged.verdict]}", markup=False)
+    console.print(said, style=f"bold {COLOURS[judged.verdict]}")
     for line in (*failure_lines(verdicts, history, others, width=width, rows_max=left), *last):
-        console.print(line, markup=False)
+        console.print(line)
 
 
 def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
@@ -322,7 +316,7 @@ def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
     )
     faults = ", ".join(f"{kind} {number:,}" for kind, number in sorted(tally.faults.items()))
     for line in reason_lines(tally.reasons):
-        console.print(line, markup=False)
+        console.print(line)
     console.print(f"faults: {faults or 'none'}")
     if tally.seeds:
         last, new = tally.discoveries()

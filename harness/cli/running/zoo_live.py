@@ -45,7 +45,7 @@ def hunt_live(
     rows: list[LiveRow] = []
     for bug in bugs:
         rows.append(row := _hunted(bug, runs_max, store, explore))
-        console.print(f"{bug}: {_said(row)}", markup=False)
+        console.print(f"{bug}: {_said(row)}")
     console.print(_table(rows))
     correct = any(row.found for row in rows if row.bug == CORRECT)
     missed = [r for r in rows if r.bug != CORRECT and r.why_not is None and not r.found]

@@ -18,7 +18,7 @@ SECOND = 10**9
 @pytest.mark.parametrize("is_terminal", [True, False])
 def test_waiting_is_announced_with_its_limit(*, is_terminal: bool) -> None:
     shown = io.StringIO()
-    console = Console(file=shown, force_terminal=is_terminal, width=200)
+    console = Console(file=shown, force_terminal=is_terminal, width=200, markup=False)
     time = Nanos(40 * SECOND)
     progress = StatusLine(console, RunOptions(seed=1), lambda: time)
     with progress:
