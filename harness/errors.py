@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import ClassVar
 
 from hearsay.harness.exit_codes import ExitCode
@@ -18,16 +17,6 @@ class BadInput(HarnessError):
     """The user asked for something impossible.  The text names the option or file, and says why."""
 
     exit_code = ExitCode.BAD_INPUT
-
-
-class TooNew(BadInput):
-    """A file was written by a newer version of Hearsay, so its format may have changed."""
-
-    def __init__(self, file: Path, schema_version: int) -> None:
-        super().__init__(
-            f"{file}: a newer version of hearsay wrote this file (schema_version {schema_version});"
-            " update hearsay to read it"
-        )
 
 
 class EnvironmentFailure(HarnessError):

@@ -22,8 +22,9 @@ from msgspec import Struct
 
 from hearsay.harness.campaign.spec import Spec
 from hearsay.harness.campaign.task import Task
-from hearsay.harness.errors import BadInput, EnvironmentFailure, TooNew
+from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
+from hearsay.harness.files import read_json, writing
 
 SCHEMA_VERSION: Final = 1
 
@@ -264,7 +265,7 @@ class CampaignDirectory:
     def append(self, record: Record) -> None:
         """Write a record and sync it to disk; raise ``EnvironmentFailure`` if that fails."""
         line = msgspec.json.encode(record) + b"\n"
-        try:
+        with writing(self.records):
             if self._records is None:
                 flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT
                 self._records = os.open(self.records, flags, 0o644)
@@ -272,17 +273,13 @@ class CampaignDirectory:
             if written < len(line):
                 raise EnvironmentFailure(f"{self.records}: the disk is full")
             os.fdatasync(self._records)
-        except OSError as error:
-            raise EnvironmentFailure(f"{self.records}: {error.strerror}") from error
 
     def write(self, path: Path, data: bytes) -> None:
         """Write a file atomically; raise ``EnvironmentFailure`` if that fails."""
         temporary = path.with_name(f".{path.name}.{os.getpid()}")
-        try:
+        with writing(path):
             temporary.write_bytes(data)
             temporary.replace(path)
-        except OSError as error:
-            raise EnvironmentFailure(f"{path}: {error.strerror}") from error
 
 
 class InUse(EnvironmentFailure):
@@ -291,16 +288,7 @@ class InUse(EnvironmentFailure):
 
 def read_campaign(path: Path) -> CampaignRecord:
     """Read ``campaign.json``; raise ``BadInput`` if it is missing, malformed or too new."""
-    file = path / "campaign.json"
-    try:
-        record = msgspec.json.decode(file.read_bytes(), type=CampaignRecord)
-    except OSError as error:
-        raise BadInput(f"{file}: {error.strerror}") from error
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise BadInput(f"{file}: {error}") from error
-    if record.schema_version > SCHEMA_VERSION:
-        raise TooNew(file, record.schema_version)
-    return record
+    return read_json(path / "campaign.json", CampaignRecord, SCHEMA_VERSION)
 
 
 def undone(tasks: Iterable[Task], findings: Findings) -> list[Task]:

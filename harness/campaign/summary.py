@@ -7,7 +7,6 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from msgspec import Struct, structs
 
 from hearsay.harness.campaign.groups import Group
@@ -16,6 +15,7 @@ from hearsay.harness.campaign.spec import NO_CANARY
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode, worst
+from hearsay.harness.files import read_json
 from hearsay.harness.run.options import RunOptions
 
 SCHEMA_VERSION: Final = 1
@@ -191,13 +191,7 @@ def is_finished(path: Path) -> bool:
 
 def read_summary(path: Path) -> Summary:
     """Read the summary in the directory ``path``; raise ``BadInput`` if there is no valid one."""
-    file = path / "summary.json"
-    try:
-        return msgspec.json.decode(file.read_bytes(), type=Summary)
-    except OSError as error:
-        raise BadInput(f"{file}: {error.strerror}") from error
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise BadInput(f"{file}: {error}") from error
+    return read_json(path / "summary.json", Summary)
 
 
 _WORDS: Final = {code: word for word, code in CODES.items()}

@@ -8,6 +8,7 @@ from pathlib import Path
 from hearsay.checker.raft.life import cluster_life
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.harness.errors import ReportError
+from hearsay.harness.files import writing
 from hearsay.harness.report.data import CheckResult, ReportData
 from hearsay.harness.report.page import render
 from hearsay.histories.cluster.event import Note
@@ -59,8 +60,6 @@ def write_file_report(
         )
     )
     report = file.with_name(f"{file.name}.report.html")
-    try:
+    with writing(report, ReportError):
         report.write_text(page, encoding="utf-8", errors="xmlcharrefreplace")
-    except OSError as error:
-        raise ReportError(f"{report}: {error.strerror}") from error
     return report

@@ -9,6 +9,7 @@ from typing import Final
 
 from hearsay.checker.verdict import Invalid
 from hearsay.harness.errors import ReportError
+from hearsay.harness.files import writing
 from hearsay.harness.judging.analysis import Analysis
 from hearsay.harness.judging.diagnosis import Diagnosis
 from hearsay.harness.report.data import CheckResult, ReportData, span_of
@@ -135,10 +136,8 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
             routes=talk.routes,
         )
     )
-    try:
+    with writing(run.report, ReportError):
         run.report.write_text(page, encoding="utf-8", errors="xmlcharrefreplace")
-    except OSError as error:
-        raise ReportError(f"{run.report}: {error.strerror}") from error
 
 
 def communication(run: RunDirectory, analysis: Analysis) -> Communication:

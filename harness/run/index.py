@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from msgspec import Struct
 
 from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.files import read_json
 from hearsay.harness.run.store import CAMPAIGNS, RunDirectory
 from hearsay.harness.wall_clock import utc_now
 
@@ -379,14 +379,9 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
 
 
 def _read_judgement(run: RunDirectory) -> _Judgement:
-    try:
-        return msgspec.json.decode(run.verdict.read_bytes(), type=_Judgement)
-    except FileNotFoundError:
+    if not run.verdict.exists():
         return _Judgement(verdict=NOT_JUDGED, sentence="")
-    except OSError as error:
-        raise BadInput(f"{run.verdict}: {error.strerror}") from error
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise BadInput(f"{run.verdict}: {error}") from error
+    return read_json(run.verdict, _Judgement)
 
 
 def _found(checkers: tuple[_Checked, ...]) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.files import read_json, writing
 from hearsay.harness.run.store import RunDirectory
 
 
@@ -22,11 +22,9 @@ def seal(run: RunDirectory) -> None:
     Raises:
         EnvironmentFailure: A file cannot be read or written.
     """
-    try:
+    with writing(run.path):
         digests = {node: _digest(path) for node, path in run.traces().items()}
         run.seal.write_bytes(msgspec.json.encode(digests) + b"\n")
-    except OSError as error:
-        raise EnvironmentFailure(f"{run.path}: {error.strerror}") from error
 
 
 def broken(run: RunDirectory) -> Iterator[str]:
@@ -39,10 +37,7 @@ def broken(run: RunDirectory) -> Iterator[str]:
     """
     if not run.seal.exists():
         return
-    try:
-        sealed = msgspec.json.decode(run.seal.read_bytes(), type=dict[str, str])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise BadInput(f"{run.seal}: {error}") from error
+    sealed = read_json(run.seal, dict[str, str])
     traces = run.traces()
     for node, digest in sealed.items():
         if node not in traces or _digest(traces[node]) != digest:

@@ -23,7 +23,8 @@ from typing import Final
 import msgspec
 
 from hearsay.checker.verdict import Valid, Verdict, combine
-from hearsay.harness.errors import BadInput, EnvironmentFailure, TooNew
+from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.files import read_json
 from hearsay.harness.run.record import SCHEMA_VERSION, RunRecord, as_of
 from hearsay.harness.run.verdict_file import read_verdicts
 from hearsay.nemesis import schedule as schedules
@@ -110,14 +111,7 @@ class RunDirectory:
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
-        try:
-            record = msgspec.json.decode(self.record.read_bytes(), type=RunRecord)
-        except OSError as error:
-            raise BadInput(f"{self.record}: {error.strerror}") from error
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            raise BadInput(f"{self.record}: {error}") from error
-        if record.schema_version > SCHEMA_VERSION:
-            raise TooNew(self.record, record.schema_version)
+        record = read_json(self.record, RunRecord, SCHEMA_VERSION)
         config = as_of(record.schema_version, record.config)
         return msgspec.structs.replace(record, schema_version=SCHEMA_VERSION, config=config)
 

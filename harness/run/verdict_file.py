@@ -20,7 +20,8 @@ from hearsay.checker.verdict import (
     Verdict,
     combine,
 )
-from hearsay.harness.errors import BadInput, TooNew
+from hearsay.harness.errors import BadInput
+from hearsay.harness.files import read_json
 
 SCHEMA_VERSION: Final = 1
 
@@ -89,12 +90,7 @@ def encode_verdicts(verdicts: Mapping[str, Verdict]) -> bytes:
 
 def read_verdicts(path: Path) -> dict[str, Verdict]:
     """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
-    try:
-        file = msgspec.json.decode(path.read_bytes(), type=_VerdictFile)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise BadInput(f"{path}: {error}") from error
-    if file.schema_version > SCHEMA_VERSION:
-        raise TooNew(path, file.schema_version)
+    file = read_json(path, _VerdictFile, SCHEMA_VERSION)
     return {checked.checker: _verdict(path, checked) for checked in file.checkers}
 
 

@@ -16,7 +16,8 @@ from msgspec import Struct
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
-from hearsay.harness.errors import BadInput, EnvironmentFailure, TooNew
+from hearsay.harness.errors import BadInput
+from hearsay.harness.files import read_json, writing
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.record import SCHEMA_VERSION, Script, as_of
 from hearsay.harness.shrinking.shrink import Failure, Shrinking, Spent, failures_in, story_of
@@ -117,23 +118,14 @@ def encode(regression: Regression) -> bytes:
 
 def write_regression(path: Path, regression: Regression) -> None:
     """Write the file; raise ``EnvironmentFailure`` if that fails."""
-    try:
+    with writing(path):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(encode(regression))
-    except OSError as error:
-        raise EnvironmentFailure(f"{path}: {error.strerror}") from error
 
 
 def read_regression(path: Path) -> Regression:
     """Read a file; raise ``BadInput`` if it is missing, malformed or of an unknown version."""
-    try:
-        read = msgspec.json.decode(path.read_bytes(), type=Regression)
-    except OSError as error:
-        raise BadInput(f"{path}: {error.strerror}") from error
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise BadInput(f"{path}: {error}") from error
-    if read.schema_version > SCHEMA_VERSION:
-        raise TooNew(path, read.schema_version)
+    read = read_json(path, Regression, SCHEMA_VERSION)
     config = as_of(read.schema_version, read.config)
     return msgspec.structs.replace(read, schema_version=SCHEMA_VERSION, config=config)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.harness.errors import EnvironmentFailure
+from hearsay.harness.files import writing
 from hearsay.harness.run.record import RunRecord
 from hearsay.harness.run.seal import seal
 from hearsay.harness.run.store import RunDirectory, RunStore
@@ -25,12 +25,10 @@ def write_run(store: RunStore, record: RunRecord, simulated: Simulated) -> RunDi
     with JournalWriter(run.journal, opening) as journal:
         for event in rest:
             journal.write(event)
-    try:
+    with writing(run.path):
         run.schedule.write_bytes(schedules.encode(simulated.plan.schedule))
         for node, events in simulated.traces.items():
             (run.nodes / node).mkdir()
             write_trace(run.nodes / node / "trace.jsonl", events)
-    except OSError as error:
-        raise EnvironmentFailure(f"{run.path}: {error.strerror}") from error
     seal(run)
     return run

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
-from hearsay.harness.errors import BadInput
+from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.systems.certificates import make_security
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
@@ -12,7 +14,9 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     host_of,
     load_configuration,
 )
+from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.wire.security import Security
+from hearsay.system_under_test.processes.errors import LiveError
 
 
 def known_cluster(configuration: Path | None, data: Path) -> Configuration:
@@ -36,3 +40,14 @@ def secured(known: Configuration, *newcomers: str) -> Security | None:
         return None
     served = filter(None, (known.gateway, *known.metrics.values()))
     return make_security(known.tls, (*known.addresses, *newcomers), map(host_of, served))
+
+
+@contextmanager
+def as_command_errors() -> Iterator[None]:
+    """Turn the errors of a cluster into the errors of a command."""
+    try:
+        yield
+    except ConfigurationError as error:
+        raise BadInput(str(error)) from error
+    except LiveError as error:
+        raise EnvironmentFailure(str(error)) from error

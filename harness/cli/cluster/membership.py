@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import signal
+from contextlib import closing
 from pathlib import Path
 from typing import Final, assert_never
 
-from hearsay.harness.cli.cluster.known import known_cluster, secured
+from hearsay.harness.cli.cluster.known import as_command_errors, known_cluster, secured
 from hearsay.harness.cli.terminal import Terminal
-from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -31,11 +32,9 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     load_configuration,
     parse_configuration,
 )
-from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.wire.administration import Administrator
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
-from hearsay.system_under_test.processes.errors import LiveError
 
 ASK_TIMEOUT_S: Final = 10.0
 
@@ -50,17 +49,10 @@ def add(name: str, configuration: Path | None, data: Path) -> ExitCode:
     """
     # Reserved until this command ends; not needed if the node already has addresses.
     port, observed = ReservedPort(), ReservedPort()
-    try:
+    with closing(port), closing(observed), as_command_errors():
         known = known_cluster(configuration, data)
         spec = _newcomer(NodeId(name), known, data, port.address, observed.address)
         return asyncio.run(_add(spec, known))
-    except ConfigurationError as error:
-        raise BadInput(str(error)) from error
-    except LiveError as error:
-        raise EnvironmentFailure(str(error)) from error
-    finally:
-        port.close()
-        observed.close()
 
 
 def remove(name: str, configuration: Path | None, data: Path) -> ExitCode:
@@ -81,13 +73,9 @@ def transfer(name: str | None, configuration: Path | None, data: Path) -> ExitCo
 def _administer(
     request: Administration, success: str, configuration: Path | None, data: Path
 ) -> ExitCode:
-    try:
+    with as_command_errors():
         known = known_cluster(configuration, data)
         answer = asyncio.run(_ask(known, request))
-    except ConfigurationError as error:
-        raise BadInput(str(error)) from error
-    except LiveError as error:
-        raise EnvironmentFailure(str(error)) from error
     return _conclude(answer, success)
 
 

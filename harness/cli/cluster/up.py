@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from hearsay.harness.cli.cluster.known import known_cluster, secured
+from hearsay.harness.cli.cluster.known import as_command_errors, known_cluster, secured
 from hearsay.harness.cli.cluster.status import has_held_an_election
 from hearsay.harness.cli.terminal import Terminal
-from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
+from hearsay.harness.files import writing
 from hearsay.harness.limits import not_a_bug
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
@@ -32,7 +32,6 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
-from hearsay.system_under_test.processes.errors import LiveError
 
 
 def up(
@@ -57,7 +56,7 @@ def up(
         raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
     if tls and configuration is not None:
         raise BadInput('--tls: set "tls" in the configuration file instead')
-    with _as_command_errors(data):
+    with writing(data), as_command_errors():
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
             given = load_configuration(configuration)
@@ -87,7 +86,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
     A node without data may have voted before it lost them (PROTOCOL rule 12).  So if the others
     have already held an election, it does not vote until it has caught up with them.
     """
-    with _as_command_errors(data):
+    with writing(data), as_command_errors():
         known, node = known_cluster(configuration, data), NodeId(name)
         known.node_config(node)
         if node not in known.first_members:
@@ -107,7 +106,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
 
 def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
     """Run the HTTP gateway until Ctrl-C.  Raises the same errors as ``up``."""
-    with _as_command_errors(data):
+    with writing(data), as_command_errors():
         known = known_cluster(configuration, data)
         if known.gateway is None:
             example = '"gateway": {"address": "127.0.0.1:8000"}'
@@ -115,19 +114,6 @@ def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
         _secure(known)
         data.mkdir(parents=True, exist_ok=True)
         return asyncio.run(_serve(known, data, (), with_gateway=True))
-
-
-@contextmanager
-def _as_command_errors(data: Path) -> Iterator[None]:
-    """Turn the errors of a cluster into the errors of a command."""
-    try:
-        yield
-    except ConfigurationError as error:
-        raise BadInput(str(error)) from error
-    except LiveError as error:
-        raise EnvironmentFailure(str(error)) from error
-    except OSError as error:
-        raise EnvironmentFailure(f"{data}: {error.strerror}") from error
 
 
 def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:

@@ -11,12 +11,13 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
 from hearsay.harness.cli.inspecting.source import LoadedHistory, read_source
 from hearsay.harness.cli.inspecting.target import history_file
-from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.export.dot import dot
 from hearsay.harness.export.perfetto import perfetto
 from hearsay.harness.export.shiviz import shiviz
 from hearsay.harness.export.table import write_csv, write_parquet
+from hearsay.harness.files import writing
 from hearsay.harness.judging.analysis import analyze
 from hearsay.harness.limits import not_one_of
 from hearsay.harness.report.from_run import communication
@@ -50,11 +51,8 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
         write(sys.stdout, Path())
         return ExitCode.VALID
     path = Path(out if out is not None else f"{source.name}.{suffix}")
-    try:
-        with path.open("w", encoding="utf-8", newline="") as file:
-            write(file, path)
-    except OSError as error:
-        raise EnvironmentFailure(f"{path}: {error.strerror}") from error
+    with writing(path), path.open("w", encoding="utf-8", newline="") as file:
+        write(file, path)
     print(path)
     return ExitCode.VALID
 

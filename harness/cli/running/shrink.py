@@ -15,8 +15,9 @@ from hearsay.checker.base import Budget
 from hearsay.harness.cli.conclusion import conclude
 from hearsay.harness.cli.running.simulate import CHECK_SECONDS
 from hearsay.harness.cli.terminal import Terminal
-from hearsay.harness.errors import BadInput, EnvironmentFailure
+from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
+from hearsay.harness.files import writing
 from hearsay.harness.judging.analysis import analyze
 from hearsay.harness.limits import not_one_of
 from hearsay.harness.run.provenance import record_of
@@ -166,10 +167,8 @@ def _store(
 ) -> ExitCode:
     run = write_run(runs, record, simulate(plan))
     write_regression(run.shrunk, regression)
-    try:
+    with writing(run.path):
         run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
-    except OSError as error:
-        raise EnvironmentFailure(f"{run.path}: {error.strerror}") from error
     analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
     test = (
         f"test    {run.regression_test}",

@@ -30,6 +30,7 @@ from hearsay.harness.exploration.bug_hunt import (
 )
 from hearsay.harness.exploration.directed import judged
 from hearsay.harness.exploration.explorers import PrioritySearch, explorer_of
+from hearsay.harness.files import writing
 from hearsay.harness.limits import not_a_bug
 from hearsay.harness.shrinking.regression import (
     read_regression,
@@ -223,10 +224,8 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
 
 def _write(path: Path, plain: Sequence[object]) -> None:
     text = msgspec.json.format(msgspec.json.encode(plain), indent=1)
-    try:
+    with writing(path):
         path.write_bytes(text + b"\n")
-    except OSError as error:
-        raise EnvironmentFailure(f"{path}: {error.strerror}") from error
 
 
 def _plain(row: HuntSummary, directed: bool | None) -> dict[str, object]:

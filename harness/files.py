@@ -1,0 +1,39 @@
+"""Read and write the harness's files, with errors that name the file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from hearsay.harness.errors import BadInput, EnvironmentFailure, HarnessError
+
+Value = TypeVar("Value")
+
+
+@contextmanager
+def writing(path: Path, failure: type[HarnessError] = EnvironmentFailure) -> Iterator[None]:
+    """Turn an ``OSError`` into a ``failure`` that names ``path``."""
+    try:
+        yield
+    except OSError as error:
+        raise failure(f"{path}: {error.strerror}") from error
+
+
+def read_json(path: Path, kind: type[Value], version_max: int | None = None) -> Value:
+    """Read a JSON file; raise ``BadInput`` if it is missing, malformed or of a later version."""
+    try:
+        value = msgspec.json.decode(path.read_bytes(), type=kind)
+    except OSError as error:
+        raise BadInput(f"{path}: {error.strerror}") from error
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise BadInput(f"{path}: {error}") from error
+    if version_max is not None and (version := getattr(value, "schema_version", 0)) > version_max:
+        raise BadInput(
+            f"{path}: a newer version of hearsay wrote this file (schema_version {version});"
+            " update hearsay to read it"
+        )
+    return value
