@@ -11,17 +11,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
 
+from hearsay.system_under_test.processes import tree
+
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 
 
 def now_ns() -> int:
     """Return the machine's monotonic clock, which is the same in all its processes."""
     return time.monotonic_ns()
-
-
-def cpu_seconds() -> float:
-    """Return the CPU time that this process has used so far, in user and system mode."""
-    return time.process_time()
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,17 +111,8 @@ def fdatasync_ns(directory: Path, times: int = 200) -> tuple[int, ...]:
 
 def descendants_cpu_ns() -> int:
     """Return the CPU time of all living processes that this one has started, directly or not."""
-    children: dict[int, list[int]] = {}
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            with contextlib.suppress(OSError):  # The process may just have ended.
-                stat = (entry / "stat").read_text(encoding="utf-8", errors="replace")
-                parent = int(stat.rpartition(")")[2].split()[1])
-                children.setdefault(parent, []).append(int(entry.name))
-    total, waiting = 0, list(children.get(os.getpid(), ()))
-    while waiting:
-        pid = waiting.pop()
-        waiting += children.get(pid, ())
-        with contextlib.suppress(OSError):
-            total += cpu_ns(pid)
+    total = 0
+    for process in tree.living(os.getpid())[1:]:
+        with contextlib.suppress(OSError):  # The process may just have ended.
+            total += cpu_ns(process.pid)
     return total

@@ -19,7 +19,7 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measure import cpu_seconds, percentile
+from benchmarks.measure import percentile
 from benchmarks.proxy_peers import (
     Address,
     Peer,
@@ -30,6 +30,7 @@ from benchmarks.proxy_peers import (
     serve,
     serve_calls,
 )
+from hearsay.harness.wall_clock import cpu_seconds
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Meddled, Meddling
 from hearsay.system_under_test.control import CLIENTS, Link

@@ -20,12 +20,13 @@ from typing import Final
 from msgspec.structs import replace
 from playwright.sync_api import Page, ViewportSize, sync_playwright
 
-from benchmarks.measure import cpu_seconds, descendants_cpu_ns, now_ns, percentile
+from benchmarks.measure import descendants_cpu_ns, now_ns, percentile
 from benchmarks.object_histories import Case, object_history
 from hearsay.checker.raft.life import Boot, ClusterLife, Leadership, Point
 from hearsay.checker.verdict import Observations, Valid
 from hearsay.harness.report.data import CheckResult, ReportData
 from hearsay.harness.report.page import render
+from hearsay.harness.wall_clock import cpu_seconds
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos
 

@@ -19,11 +19,11 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measure import cpu_seconds
 from hearsay.harness.driver.effects import Dispatch, Effect, WriteEvent
 from hearsay.harness.driver.planning import driver_of
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.resolve import workload_of
+from hearsay.harness.wall_clock import cpu_seconds
 from hearsay.histories.call import Call, Ok, Outcome, answers_with
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import JournalWriter

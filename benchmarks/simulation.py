@@ -14,13 +14,13 @@ import typer
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.measure import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.garbage_collection import collect_seldom
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.simulated.run import Plan, simulate
+from hearsay.harness.wall_clock import cpu_seconds
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 
 SECONDS = 60.0

@@ -9,9 +9,8 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from hearsay.nemesis.errors import ImpossiblePlan
-from hearsay.nemesis.fault import HealAll
 from hearsay.nemesis.kinds import FaultSeries, Variant, variants_of
-from hearsay.nemesis.schedule import Schedule, Timed
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
 from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 
@@ -89,8 +88,7 @@ def plan(
     steps.sort(key=lambda step: step.at_ns)
     ended_ns = max((step.at_ns + step.duration_ns for step in steps), default=0)
     healed_ns = Nanos(max(ended_ns, until_ns - pace.tail_ns))
-    last = Timed(at_ns=healed_ns, duration_ns=Nanos(0), fault=HealAll())
-    return Schedule(steps=(*steps, last))
+    return Schedule(steps=(*steps, heal_at(healed_ns)))
 
 
 def _layer(

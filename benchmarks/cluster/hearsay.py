@@ -11,6 +11,7 @@ from typing import Final
 import grpc.aio
 
 from benchmarks.measure import Limit, Round, closed_loop, now_ns
+from hearsay.harness.wall_clock import pause
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
@@ -120,14 +121,7 @@ class HearsayCluster:
                 except grpc.aio.AioRpcError:
                     pass  # The node lost leadership while the write waited, or has just started.
                 await self._peer.channel.close()
-            await a_moment()
-
-
-async def a_moment() -> None:
-    """Wait 0.1 s before asking again who leads, because clients are not notified of elections."""
-    done = asyncio.get_running_loop().create_future()
-    asyncio.get_running_loop().call_later(0.1, done.set_result, None)
-    await done
+            await pause(0.1)
 
 
 def _died(death: Death) -> None:

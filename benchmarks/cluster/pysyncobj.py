@@ -12,8 +12,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.cluster.hearsay import WriteFailed, a_moment
+from benchmarks.cluster.hearsay import WriteFailed
 from benchmarks.measure import Limit, Round
+from hearsay.harness.wall_clock import pause
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 
 START_TIMEOUT_S: Final = 30.0
@@ -51,7 +52,7 @@ class PySyncObjCluster:
                 for process in self._processes:
                     if (await _ask(process, {"do": "status"}))["leads"]:
                         self._leader = process
-                await a_moment()
+                await pause(0.1)
 
     async def load(self, outstanding: int, limit: Limit) -> Round:
         assert self._leader is not None

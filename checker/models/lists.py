@@ -7,6 +7,7 @@ from typing import TypeAlias
 
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
+from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Append, Call, Ok, Read
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
@@ -55,14 +56,9 @@ class AppendList:
         return tuple(identity(element) for element in outcome.values[0])
 
     def describe(self, state: ListState) -> str:
-        return "[" + ", ".join(_name(element) for element in state) + "]"
+        return "[" + ", ".join(describe_identity(element) for element in state) + "]"
 
 
 def _elements(outcome: Ok) -> Hashable:
     value = outcome.values[0]
     return () if value is None else identity(value)
-
-
-def _name(element: Hashable) -> str:
-    assert isinstance(element, tuple), "identities are pairs of a type and a value"
-    return describe_value(element[1])

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
+from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
@@ -49,7 +50,7 @@ class OwnedMutex:
         return FREE if isinstance(call, Acquire) else self._holding(call)
 
     def describe(self, state: LockState) -> str:
-        return "free" if state == FREE else f"held by {_name(state[0])}"
+        return "free" if state == FREE else f"held by {describe_identity(state[0])}"
 
     def _holding(self, call: Call) -> LockState:
         """Return the state while the owner of the call holds the lock."""
@@ -97,7 +98,7 @@ class ReentrantMutex:
         holder, depth = state
         if not depth:
             return "free"
-        return f"held by {_name(holder)}" + (f", {depth} times" if depth > 1 else "")
+        return f"held by {describe_identity(holder)}" + (f", {depth} times" if depth > 1 else "")
 
 
 class FencedMutex:
@@ -128,7 +129,7 @@ class FencedMutex:
 
     def describe(self, state: tuple[LockState, int]) -> str:
         holder, latest = state
-        held = "free" if holder == FREE else f"held by {_name(holder[0])}"
+        held = "free" if holder == FREE else f"held by {describe_identity(holder[0])}"
         return f"{held}, last token {latest if latest >= 0 else 'none'}"
 
 
@@ -173,16 +174,10 @@ class Semaphore:
         return False
 
     def describe(self, state: tuple[tuple[Hashable, int], ...]) -> str:
-        return ", ".join(f"{_name(owner)} {many}" for owner, many in state) or "none"
+        return ", ".join(f"{describe_identity(owner)} {many}" for owner, many in state) or "none"
 
 
 def _owner(model: str, call: Call) -> Scalar:
     if isinstance(call, Acquire | Release) and call.permits == 1:
         return call.owner
     raise ForeignCall(model, call)
-
-
-def _name(owner: Hashable) -> str:
-    """Describe an owner, given as ``identity`` returns it."""
-    assert isinstance(owner, tuple), "identities are pairs of a type and a value"
-    return describe_value(owner[1])

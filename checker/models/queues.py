@@ -11,6 +11,7 @@ from typing import Final, TypeAlias
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.nondeterministic import Choice
+from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Call, Dequeue, Enqueue, Ok, Scalar
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
@@ -21,7 +22,48 @@ QueueState: TypeAlias = tuple[Hashable, ...]
 _ANY: Final = "any"
 
 
-class Queue:
+class _Container:
+    """The part of a model that does not depend on the order in which elements come out."""
+
+    name: str
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        """Return whether this is a dequeue that found nothing."""
+        match call:
+            case Enqueue():
+                return False
+            case Dequeue():
+                return outcome is not None and not outcome.values
+            case _:
+                raise ForeignCall(self.name, call)
+
+    def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
+        """Name the element that the call adds or removes.
+
+        A dequeue whose answer nobody saw may have taken any element.
+        """
+        match call:
+            case Enqueue(element=element):
+                return (("in", identity(element)),)
+            case Dequeue() if outcome is None:
+                return (_ANY,)
+            case _:
+                return tuple(
+                    ("out", identity(each)) for each in (outcome.values if outcome else ())
+                )
+
+    def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
+        match call:
+            case Enqueue(element=element):
+                return _ANY, ("out", identity(element))
+            case Dequeue() if outcome is None:
+                return ()
+            case _:
+                values = outcome.values if outcome else ()
+                return _ANY, *(("in", identity(each)) for each in values)
+
+
+class Queue(_Container):
     """A queue whose oldest element comes out first."""
 
     name = "queue"
@@ -37,24 +79,8 @@ class Queue:
             case _:
                 raise ForeignCall(self.name, call)
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        """Return whether this is a dequeue that found nothing."""
-        match call:
-            case Enqueue():
-                return False
-            case Dequeue():
-                return outcome is not None and not outcome.values
-            case _:
-                raise ForeignCall(self.name, call)
-
-    def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        return _offers(call, outcome)
-
-    def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        return _relies_on(call, outcome)
-
     def describe(self, state: QueueState) -> str:
-        return "[" + ", ".join(_name(element) for element in state) + "]"
+        return "[" + ", ".join(describe_identity(element) for element in state) + "]"
 
     def _with(self, state: QueueState, element: Hashable) -> QueueState:
         return *state, element
@@ -81,7 +107,7 @@ class PriorityQueue(Queue):
         return tuple(sorted([*state, element], key=_rank))
 
 
-class UnorderedQueue:
+class UnorderedQueue(_Container):
     """A queue whose elements come out in any order: a bag."""
 
     name = "unordered-queue"
@@ -107,23 +133,8 @@ class UnorderedQueue:
             case _:
                 raise ForeignCall(self.name, call)
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        match call:
-            case Enqueue():
-                return False
-            case Dequeue():
-                return outcome is not None and not outcome.values
-            case _:
-                raise ForeignCall(self.name, call)
-
-    def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        return _offers(call, outcome)
-
-    def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        return _relies_on(call, outcome)
-
     def describe(self, state: QueueState) -> str:
-        return "{" + ", ".join(_name(element) for element in state) + "}"
+        return "{" + ", ".join(describe_identity(element) for element in state) + "}"
 
 
 def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
@@ -131,33 +142,8 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
     if outcome is None or tuple(identity(value) for value in outcome.values) == first:
         return None
     took = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""
-    there = f"{_name(first[0])} was next" if first else "the queue was empty"
+    there = f"{describe_identity(first[0])} was next" if first else "the queue was empty"
     return f"{there}, {took or 'the dequeue found nothing'}"
-
-
-def _offers(call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-    """Name the element that the call adds or removes.
-
-    A dequeue whose answer nobody saw may have taken any element.
-    """
-    match call:
-        case Enqueue(element=element):
-            return (("in", identity(element)),)
-        case Dequeue() if outcome is None:
-            return (_ANY,)
-        case _:
-            return tuple(("out", identity(each)) for each in (outcome.values if outcome else ()))
-
-
-def _relies_on(call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-    match call:
-        case Enqueue(element=element):
-            return _ANY, ("out", identity(element))
-        case Dequeue() if outcome is None:
-            return ()
-        case _:
-            values = outcome.values if outcome else ()
-            return _ANY, *(("in", identity(each)) for each in values)
 
 
 def _without(state: QueueState, element: Hashable) -> QueueState:
@@ -169,8 +155,3 @@ def _rank(element: Hashable) -> tuple[str, Scalar]:
     assert isinstance(element, tuple), "identities are pairs of a type and a value"
     kind, value = element
     return kind.__name__, value
-
-
-def _name(element: Hashable) -> str:
-    assert isinstance(element, tuple), "identities are pairs of a type and a value"
-    return describe_value(element[1])

@@ -7,6 +7,7 @@ from typing import TypeAlias
 
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
+from hearsay.checker.models.store import describe_identity
 from hearsay.histories.call import Add, Call, Contains, GenerateId, Ok, Read, Remove, Scalar, Value
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
@@ -80,7 +81,7 @@ class SetModel:
                 return ()
 
     def describe(self, state: SetState) -> str:
-        return "{" + ", ".join(sorted(_name(element) for element in state)) + "}"
+        return "{" + ", ".join(sorted(describe_identity(element) for element in state)) + "}"
 
 
 class UniqueIds:
@@ -126,8 +127,3 @@ def _is_all(answer: Value, state: SetState) -> bool:
     if not isinstance(answer, tuple) or len(answer) != len(state):
         return answer is None and not state
     return {identity(element) for element in answer} == state
-
-
-def _name(element: Hashable) -> str:
-    assert isinstance(element, tuple), "identities are pairs of a type and a value"
-    return describe_value(element[1])

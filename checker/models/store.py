@@ -39,7 +39,7 @@ class KeyValueStore:
                     answer = next(answers)
                     if (_ABSENT if answer == () else identity(answer)) != now:
                         return Inconsistent(
-                            f"{describe_key(micro.key)} held {_name(now)}, "
+                            f"{describe_key(micro.key)} held {describe_identity(now)}, "
                             f"the transaction read {describe_value(answer)}"
                         )
                 case Write(value=value):
@@ -79,7 +79,11 @@ class KeyValueStore:
                 yield micro.key, identity(value)
 
     def describe(self, state: StoreState) -> str:
-        return "{" + ", ".join(f"{describe_key(key)}: {_name(value)}" for key, value in state) + "}"
+        return (
+            "{"
+            + ", ".join(f"{describe_key(key)}: {describe_identity(value)}" for key, value in state)
+            + "}"
+        )
 
     def _require_known(self, call: Call) -> None:
         if not isinstance(call, Txn):
@@ -109,8 +113,9 @@ def _is_list(value: Hashable) -> bool:
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 
-def _name(value: Hashable) -> str:
+def describe_identity(value: Hashable) -> str:
+    """Return the value that has this ``identity``, as text."""
     assert isinstance(value, tuple), "identities are tuples"
     if _is_list(value):
-        return "[" + ", ".join(_name(part) for part in value) + "]"
+        return "[" + ", ".join(describe_identity(part) for part in value) + "]"
     return describe_value(value[1])

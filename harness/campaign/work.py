@@ -121,7 +121,7 @@ def perform(place: WorkerSettings, item: Item) -> Record:
 
 
 def failed(item: Item, problem: str, seconds: float) -> Record:
-    """Return the record of an item that could not be performed because the environment failed."""
+    """Return the record of an item that could not be performed; ``problem`` says why."""
     match item:
         case Run(task=task):
             return Ran(
@@ -216,7 +216,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
 # --- shrinking -------------------------------------------------------------------------
 
 
-def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Shrunk:
+def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
     spent = spent_after(place.budget.shrink_seconds)
     is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
     plans = _plan_from_live_run(place, item) if item.task.live else iter((item.task.plan(),))
@@ -227,10 +227,10 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Shrunk:
             if item.task.live
             else "a repeated run did not fail in the same way, so it is not deterministic"
         )
-        return _not_shrunk(item, why, clock)
+        return failed(item, why, _seconds(clock))
     regression = shrunk(plan, lambda: _judging(place), lambda: spent() or is_late())
     if regression is None:
-        return _not_shrunk(item, "no smaller run was found in time", clock)
+        return failed(item, "no smaller run was found in time", _seconds(clock))
     run = _store_shrunk(place, item, regression)
     return Shrunk(
         task=item.task.number,
@@ -274,12 +274,6 @@ def _store_shrunk(place: WorkerSettings, item: Shrink, regression: Regression) -
     run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
     store_verdict(store, run, analyze(run, _judging(place)))
     return run
-
-
-def _not_shrunk(item: Shrink, why: str, clock: RunClock) -> Shrunk:
-    return Shrunk(
-        task=item.task.number, shape=(), story=(), run="", problem=why, seconds=_seconds(clock)
-    )
 
 
 # --- the canary ------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.harness.errors import ReportError
+from hearsay.harness.judging.traced import seconds
 from hearsay.harness.report import templating
 from hearsay.harness.report.cycle_drawing import draw_cycle
 from hearsay.harness.report.data import AnomalySpan, ReportData, numbered, span_of
@@ -31,7 +32,6 @@ from hearsay.harness.report.wording import visible
 from hearsay.harness.run.verdict_file import word
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
-from hearsay.histories.op import SECOND, Nanos
 from hearsay.histories.quantities import counted
 
 SCRIPT: Final = "report.js"
@@ -138,7 +138,7 @@ def _render(report: ReportData) -> str:
             ),
             unavailable_after=UNAVAILABLE_AFTER,
             notes=report.notes[:NOTES_MAX],
-            moment=_seconds if report.is_timed else event_number,
+            moment=seconds if report.is_timed else event_number,
             begin=begin,
             end=end,
             script=script,
@@ -250,7 +250,3 @@ def _environment() -> Environment:
         sentence=_sentence,
         headline=headline_of,
     )
-
-
-def _seconds(nanos: Nanos) -> str:
-    return f"{nanos / SECOND:.3f} s"

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import ClassVar, Protocol, TypeAlias
 
 from hearsay.nemesis.faults.base import NodeFault
+from hearsay.nemesis.faults.process import EndingFault
 from hearsay.nemesis.target import describe_target
 from hearsay.system_under_test import machine
 from hearsay.system_under_test.control import (
@@ -23,23 +24,12 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class _DiskFaultyKillable(DiskFaulty, Killable, Protocol): ...
 
 
-class DiskFault(NodeFault, frozen=True):
-    """The base of disk faults, which end the node's process; undone by starting it again."""
-
-    needs: ClassVar[tuple[type, ...]] = (DiskFaulty, Killable)
-
-    async def undo(self, nodes: Sequence[NodeId], system: Killable) -> Evidence:
-        await system.start(*nodes)
-        return Evidence(f"restarted {', '.join(nodes)}")
-
-
-class LosePower(DiskFault, frozen=True, tag="lose-power"):
+class LosePower(EndingFault, frozen=True, tag="lose-power"):
     """A fault that cuts the target's power: writes that were not synced are lost, or torn."""
 
     torn: bool = False
 
     needs = (Powered, Killable)
-    silences = True
 
     def describe(self) -> str:
         tearing = ", tearing its last write" * self.torn
@@ -69,13 +59,13 @@ class FlipBit(NodeFault, frozen=True, tag="flip-bit"):
         return await system.start_damaged(*nodes)
 
 
-class LoseDisk(DiskFault, frozen=True, tag="lose-disk"):
+class LoseDisk(EndingFault, frozen=True, tag="lose-disk"):
     """A fault that kills the target and deletes all its data.
 
     When the node is started again, it is rebuilt from the others.
     """
 
-    silences = True
+    needs = (DiskFaulty, Killable)
 
     def describe(self) -> str:
         return f"delete all data of {describe_target(self.target)}"
@@ -84,7 +74,7 @@ class LoseDisk(DiskFault, frozen=True, tag="lose-disk"):
         return await system.lose_disk(node)
 
 
-class TearLog(DiskFault, frozen=True, tag="tear-log"):
+class TearLog(EndingFault, frozen=True, tag="tear-log"):
     """A fault that kills the target during a write, so that its log ends in a part of a record.
 
     The node cuts that part off.  It must not cut off more: no Raft survives the loss of entries
@@ -92,7 +82,6 @@ class TearLog(DiskFault, frozen=True, tag="tear-log"):
     """
 
     needs = (Damageable, Killable)
-    silences = True
 
     def describe(self) -> str:
         return f"leave half a record at the end of the log of {describe_target(self.target)}"

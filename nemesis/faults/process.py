@@ -19,11 +19,20 @@ from hearsay.system_under_test.control import (
 from hearsay.system_under_test.names import NodeId
 
 
-class Kill(NodeFault, frozen=True, tag="kill"):
+class EndingFault(NodeFault, frozen=True):
+    """The base of faults that end the node's process; undone by starting it again."""
+
+    silences = True
+
+    async def undo(self, nodes: Sequence[NodeId], system: Killable) -> Evidence:
+        await system.start(*nodes)
+        return Evidence(f"restarted {', '.join(nodes)}")
+
+
+class Kill(EndingFault, frozen=True, tag="kill"):
     """A fault that kills the target's processes (SIGKILL); undone by starting them again."""
 
     needs = (Killable,)
-    silences = True
 
     def describe(self) -> str:
         return f"kill {describe_target(self.target)}"
@@ -32,22 +41,14 @@ class Kill(NodeFault, frozen=True, tag="kill"):
         await system.kill(node)
         return Evidence(effect=True)
 
-    async def undo(self, nodes: Sequence[NodeId], system: Killable) -> Evidence:
-        await system.start(*nodes)
-        return Evidence(f"restarted {', '.join(nodes)}")
 
-
-class _TerminableKillable(Terminable, Killable, Protocol): ...
-
-
-class Terminate(NodeFault, frozen=True, tag="terminate"):
+class Terminate(EndingFault, frozen=True, tag="terminate"):
     """A fault that asks the target's processes to end (SIGTERM); undone by starting them again.
 
     In Hearsay's own cluster, a leader first tries to hand over its leadership.
     """
 
     needs = (Terminable, Killable)
-    silences = True
 
     def describe(self) -> str:
         return f"terminate {describe_target(self.target)}"
@@ -55,10 +56,6 @@ class Terminate(NodeFault, frozen=True, tag="terminate"):
     async def do(self, node: NodeId, system: Terminable) -> Evidence:
         await system.terminate(node)
         return Evidence(effect=True)
-
-    async def undo(self, nodes: Sequence[NodeId], system: _TerminableKillable) -> Evidence:
-        await system.start(*nodes)
-        return Evidence(f"restarted {', '.join(nodes)}")
 
 
 class Pause(NodeFault, frozen=True, tag="pause"):

@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
-from hearsay.checker.base import Budget
+from hearsay.harness.cli.running.shrink import judging
 from hearsay.harness.cli.running.zoo_live import hunt_live
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput, EnvironmentFailure
@@ -38,12 +38,10 @@ from hearsay.harness.shrinking.regression import (
     shrunk,
     write_regression,
 )
-from hearsay.harness.wall_clock import cpu_seconds, deadline_after, spent_after
+from hearsay.harness.wall_clock import cpu_seconds, spent_after
 from hearsay.harness.workers import spread
 from hearsay.histories.quantities import counted
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-
-JUDGING_SECONDS: Final = 30.0
 
 _MUTANTS: Final = Path(__file__).parents[3] / "system_under_test" / "gossip_raft" / "mutants"
 SHRUNK: Final = _MUTANTS / "shrunk"
@@ -148,7 +146,7 @@ def _spread(
 
 def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
     bug, number = item
-    return hunt(bug, number, budget, cpu_seconds, _judging, explorer=explorer_of(explore))
+    return hunt(bug, number, budget, cpu_seconds, judging, explorer=explorer_of(explore))
 
 
 def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
@@ -162,14 +160,10 @@ def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
     steps = stored.steps if stored is not None and stored.fails() else None
     for one in row.hunts:
         if one.plan is not None and (steps is None or steps > STEPS_WANTED):
-            made = shrunk(one.plan, _judging, spent_after(chosen.shrink_seconds))
+            made = shrunk(one.plan, judging, spent_after(chosen.shrink_seconds))
             if made is not None and (steps is None or made.steps < steps):
                 write_regression(path, made)
                 steps = made.steps
-
-
-def _judging() -> Budget:
-    return Budget(deadline=deadline_after(JUDGING_SECONDS))
 
 
 def _table(
