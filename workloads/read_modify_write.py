@@ -21,7 +21,7 @@ from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Scalar, Value
 from hearsay.histories.formats.forms.registers import Registers
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.keyed import Key, KeyedCalls, KeyedWorkload, KeyOptions
+from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 from hearsay.workloads.options import option
 
 
@@ -77,15 +77,11 @@ def _call(options: LoopOptions, key: Key, process: ProcessId, number: int) -> Ca
     return Read(key.name)
 
 
-def _around(calls: KeyedCalls) -> Generator:
-    return Loops(calls)
-
-
 WORKLOAD: Final = KeyedWorkload(
     name="read-modify-write",
     options=LoopOptions(),
     call=_call,
     objects=Registers(),
     judges=(LinearizabilityChecker(CasRegister()),),
-    around=_around,
+    around=Loops,
 )

@@ -368,13 +368,9 @@ def _summary(judgement: Judgement) -> str:
         return ""
     weakest = levels_broken(weakest_of(judgement.ruled_out))
     return (
-        f"the history breaks {weakest} ({_listed(judgement.kinds)}); "
-        f"it may still satisfy {_listed(judgement.strongest) or 'none'}"
+        f"the history breaks {weakest} ({', '.join(judgement.kinds)}); "
+        f"it may still satisfy {', '.join(judgement.strongest) or 'none'}"
     )
-
-
-def _listed(names: Iterable[str]) -> str:
-    return ", ".join(names)
 
 
 def _writing(columns: TxnColumns) -> UInt8s:

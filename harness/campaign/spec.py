@@ -131,7 +131,7 @@ def read_spec(path: Path) -> tuple[Spec, str]:
     """
     file = TomlFile(path)
     spec = file.decoded(Spec)
-    spec = spec if spec.name else _named(spec, path.stem)
+    spec = spec if spec.name else replace(spec, name=path.stem)
     for field, problem in _problems(spec):
         raise file.wrong(field, problem)
     for number, matrix in enumerate(spec.matrix):
@@ -190,10 +190,6 @@ def _seeds(seeds: str | Fresh, first_fresh: int) -> range:
     if isinstance(seeds, Fresh):
         return range(first_fresh, first_fresh + seeds.fresh)
     return seeds_of(seeds)
-
-
-def _named(spec: Spec, name: str) -> Spec:
-    return replace(spec, name=name)
 
 
 def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:

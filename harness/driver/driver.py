@@ -515,16 +515,14 @@ class Driver:
 
     def _ask(self) -> tuple[Step, Generator]:
         try:
-            step, after = self._generator.next(self._context())
+            context = Context(self._now, tuple(self._free), self._options.concurrency)
+            step, after = self._generator.next(context)
             if isinstance(step, Invoke) and step.process not in self._free:
                 raise ValueError(f"process {step.process} is not free")  # noqa: TRY301
         except Exception as error:  # noqa: BLE001  # Faults must be healed all the same.
             self._abandon(f"the generator raised {error!r}")
             return EXHAUSTED, self._generator
         return step, after
-
-    def _context(self) -> Context:
-        return Context(self._now, tuple(self._free), self._options.concurrency)
 
     def _dispatch(self, invoke: Invoke) -> None:
         self._free.remove(invoke.process)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from itertools import chain
 from typing import Final
 
@@ -18,7 +17,6 @@ from hearsay.harness.run.record import Script
 from hearsay.harness.run.resolve import check_options, clients_of
 from hearsay.harness.run.schedule_file import load_schedule
 from hearsay.harness.seeds import derive
-from hearsay.histories.call import Call
 from hearsay.histories.op import Nanos
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, UnknownFault
 from hearsay.nemesis.fault import kind_of
@@ -154,7 +152,7 @@ def driver_of(
             reconnect_ops=clients_of(config).reconnect_ops,
         ),
         _drawn(config, workload) if script is None else Scripted(script.calls),
-        workload.final_generator if script is None or script.final_reads else _no_final_reads,
+        workload.final_generator if script is None or script.final_reads else lambda _: Calls(()),
         [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
     )
 
@@ -170,11 +168,6 @@ def _drawn(config: RunOptions, workload: Workload) -> Generator:
         workload.generator(config.stream("workload")),
         burst=clients_of(config).burst or (TXN_BURST if can_conflict else 1),
     )
-
-
-def _no_final_reads(calls: Iterable[Call]) -> Generator:
-    del calls
-    return Calls(())
 
 
 def session_timeouts(config: RunOptions) -> SessionTimeouts:

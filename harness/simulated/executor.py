@@ -6,6 +6,7 @@ import random
 from collections import deque
 from collections.abc import Coroutine
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, TypeAlias, assert_never
 
 from msgspec import structs
@@ -153,9 +154,9 @@ class SimulatedRun:
         request = self._workload.to_request(call)
         if isinstance(request, ReadKeys) and request.consistency is Consistency.LINEARIZABLE:
             request = structs.replace(request, consistency=self._reads)
-        client.call(request, _Completion(self, process, call))
+        client.call(request, partial(self._completed, process, call))
 
-    def completed(self, process: ProcessId, call: Call, ending: Ending) -> None:
+    def _completed(self, process: ProcessId, call: Call, ending: Ending) -> None:
         try:
             outcome: Outcome = outcome_of(call, ending)
         except Exception as error:  # noqa: BLE001  # Whatever it is, the call was executed.
@@ -206,20 +207,6 @@ class SimulatedRun:
 
     def _node_died(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
         self._tell(self._driver.node_died(node, status, last_lines, self._now))
-
-
-class _Completion:
-    """A callback that tells a run how one call ended."""
-
-    __slots__ = ("_call", "_process", "_run")
-
-    def __init__(self, run: SimulatedRun, process: ProcessId, call: Call) -> None:
-        self._run = run
-        self._process = process
-        self._call = call
-
-    def __call__(self, ending: Ending) -> None:
-        self._run.completed(self._process, self._call, ending)
 
 
 def _name(process: ProcessId) -> ClientId:

@@ -325,19 +325,7 @@ def each_when_settled(reads: Sequence[Call]) -> Generator:
 
 def on_workers(count: int, inner: Generator) -> Reserve:
     """Return ``inner`` for the first ``count`` workers alone; the others stay idle."""
-    return Reserve(((count, inner),), _NOTHING)
-
-
-@dataclass(frozen=True, slots=True)
-class _Nothing:
-    def next(self, context: Context) -> tuple[Step, Generator]:  # noqa: ARG002
-        return EXHAUSTED, self
-
-    def update(self, completion: Completion) -> Generator:  # noqa: ARG002
-        return self
-
-
-_NOTHING = _Nothing()
+    return Reserve(((count, inner),), Phases(()))
 
 
 def _inward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:

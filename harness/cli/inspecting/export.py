@@ -67,10 +67,6 @@ def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Pr
     return prepare
 
 
-def _perfetto(source: LoadedHistory) -> Iterable[str]:
-    return perfetto(source.history, source.traces)
-
-
 def _csv(source: LoadedHistory) -> Write:
     return lambda file, _: write_csv(source.history, file)
 
@@ -99,16 +95,12 @@ def _shiviz(source: LoadedHistory) -> Iterable[str]:
     return shiviz(communication(source.run, analysis).messages.arrows, analysis.traces)
 
 
-def _edn(source: LoadedHistory) -> Iterable[str]:
-    return jepsen_edn(source.history)
-
-
 OF_RUNS: Final = ("shiviz", "dot")
 """The formats that work only for runs, because they need traces or a verdict."""
 
 FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
-    "perfetto": ("perfetto.json", _text(_perfetto, end="")),
-    "edn": ("edn", _text(_edn)),
+    "perfetto": ("perfetto.json", _text(lambda it: perfetto(it.history, it.traces), end="")),
+    "edn": ("edn", _text(lambda it: jepsen_edn(it.history))),
     "shiviz": ("shiviz.log", _text(_shiviz)),
     "csv": ("csv", _csv),
     "parquet": ("parquet", _parquet),

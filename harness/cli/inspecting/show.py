@@ -25,10 +25,10 @@ from hearsay.harness.cli.words import (
 )
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode, of_verdict
-from hearsay.harness.run.store import RunDirectory, RunStore
+from hearsay.harness.run.store import RunStore
 from hearsay.harness.run.verdict_file import read_verdicts, sentence, word
 from hearsay.harness.wall_clock import deadline_after
-from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.history import FaultWindow
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 
@@ -112,15 +112,11 @@ def _explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     console = Terminal()
     verdict = combine(verdicts.values())
     console.print(sentence(verdict), style=f"bold {COLOURS[word(verdict)]}")
-    for line in explanation_lines(verdicts, _history(run)):
+    for line in explanation_lines(verdicts, history_of(read_journal(run.journal))):
         console.print(line)
     console.print(f"report  {run.report}")
     console.print(f"repeat  {run.read_record().command}")
     return _code(verdict)
-
-
-def _history(run: RunDirectory) -> History:
-    return history_of(read_journal(run.journal))
 
 
 def _code(verdict: Verdict | None) -> ExitCode:

@@ -48,7 +48,7 @@ def try_futures(
     except BadInput as error:
         raise BadInput(f"--then: {error}") from error
     command = ("hearsay", "replay", run.path.name, "--until", str(until_s), "--then")
-    trials = (Trial(seed, branched(plan, _nanos(until_s), seed)) for seed in seeds)
+    trials = (Trial(seed, branched(plan, round(until_s * 1e9), seed)) for seed in seeds)
     jobs = min(jobs or len(os.sched_getaffinity(0)), len(seeds))
     with interrupted_once(), Crew(partial(_judge, command, store, arguments), jobs) as crew:
         results = _in_order(crew.spread(trials), seeds)
@@ -74,7 +74,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
         )
     plan = read_plan(run)
     again = simulate(plan)
-    if _nanos(until_s) >= again.time:
+    if round(until_s * 1e9) >= again.time:
         raise BadInput(
             f"--until: {run.path} ends after {again.time / 1e9:.3f} s; choose an earlier time"
         )
@@ -84,10 +84,6 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
             style="yellow",
         )
     return plan
-
-
-def _nanos(seconds: float) -> int:
-    return round(seconds * 1e9)
 
 
 def _judge(

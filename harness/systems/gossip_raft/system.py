@@ -136,7 +136,7 @@ class LiveSystem(Proxied, MachineFaults):
 
     async def leader(self) -> NodeId | None:
         statuses = await self.statuses()
-        claims = [(status.term, node) for node, status in statuses.items() if _leads(status)]
+        claims = [(s.term, node) for node, s in statuses.items() if s.role == "leader"]
         return max(claims)[1] if claims else None
 
     async def sources(self) -> dict[NodeId, NodeId]:
@@ -273,7 +273,3 @@ class LiveSystem(Proxied, MachineFaults):
         self._proxies.untarget(death.name)
         if self.on_death is not None:
             self.on_death(death.name, describe(death.status), death.last_log_lines)
-
-
-def _leads(status: Status) -> bool:
-    return status.role == "leader"

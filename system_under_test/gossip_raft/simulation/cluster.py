@@ -127,7 +127,7 @@ class SimulatedCluster:
             options.network,
             rare=options.rare,
             nodes=self.nodes,
-            to_node=self._entrance,
+            to_node=lambda node: partial(self._reach, node),
             to_clients=self._to_client,
             bounce=self._bounce,
         )
@@ -460,9 +460,6 @@ class SimulatedCluster:
             client.unknown((request.request,))
 
     # --- delivery ----------------------------------------------------------------------
-
-    def _entrance(self, node: NodeId) -> Callable[[Message], None]:
-        return partial(self._reach, node)
 
     def _reach(self, node: NodeId, message: Message) -> None:
         life = self.lives[node]
