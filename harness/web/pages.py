@@ -7,9 +7,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.stats import Counts, Latency, stats
+from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
 from hearsay.harness.errors import HarnessError
+from hearsay.harness.report.measurements import FunctionRow
 from hearsay.harness.report.page import verdict_remark
 from hearsay.harness.run.index import NOT_JUDGED, UNREADABLE
 from hearsay.harness.run.options import shown
@@ -39,18 +40,6 @@ class Check:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Measured:
-    """The number of operations of one kind, and the latencies of the answered ones."""
-
-    f: str
-    ok: int
-    failed: int
-    unknown: int
-    p50: str
-    p99: str
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class RunPage:
     """The contents of a run's page; ``problems`` says which of its files could not be read."""
 
@@ -62,7 +51,7 @@ class RunPage:
     record: RunRecord | None
     configuration: Mapping[str, str]
     checks: tuple[Check, ...]
-    measured: tuple[Measured, ...]
+    measured: tuple[FunctionRow, ...]
     faults: tuple[FaultWindow, ...]
     files: tuple[str, ...]
     has_report: bool
@@ -184,19 +173,10 @@ def _check(name: str, verdict: Verdict) -> Check:
     )
 
 
-def _measured(history: History) -> tuple[Measured, ...]:
+def _measured(history: History) -> tuple[FunctionRow, ...]:
     found = stats(history)
-    return tuple(_line(f, counts, found.latency.get(f)) for f, counts in found.by_function.items())
-
-
-def _line(f: str, counts: Counts, latency: Latency | None) -> Measured:
-    return Measured(
-        f=f,
-        ok=counts.ok,
-        failed=counts.failed,
-        unknown=counts.unknown,
-        p50="" if latency is None else describe_duration(latency.p50),
-        p99="" if latency is None else describe_duration(latency.p99),
+    return tuple(
+        FunctionRow(f, counts, found.latency.get(f)) for f, counts in found.by_function.items()
     )
 
 
@@ -220,11 +200,14 @@ def _checks(page: RunPage) -> dict[str, str]:
 
 
 def _operations(page: RunPage) -> dict[str, str]:
-    return {
-        one.f: f"{one.ok:,} ok, {one.failed:,} failed, {one.unknown:,} unknown"
-        + (f"; p50 {one.p50}, p99 {one.p99}" if one.p50 else "")
-        for one in page.measured
-    }
+    lines = {}
+    for row in page.measured:
+        counts = row.counts
+        lines[row.name] = f"{counts.ok:,} ok, {counts.failed:,} failed, {counts.unknown:,} unknown"
+        if row.latency is not None:
+            p50, p99 = describe_duration(row.latency.p50), describe_duration(row.latency.p99)
+            lines[row.name] += f"; p50 {p50}, p99 {p99}"
+    return lines
 
 
 def _fault_counts(page: RunPage) -> dict[str, str]:
