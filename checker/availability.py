@@ -433,7 +433,7 @@ def _unprepared(
                 continue
             old = max(before, key=lambda led: led.term)
             has, needs = (value_at(logs[node], at, (0, 0))[0] for node in (life.node, old.node))
-            why = f": {life.node} had only {has} of its {needs} entries" if has < needs else ""
+            why = f": {life.node} had only {has} of {needs} entries" if has < needs else ""
             yield _anomaly(
                 "leadership transfer failed",
                 f"{old.node}, the leader of term {old.term}, handed over to {life.node}, but nobody"

@@ -35,7 +35,7 @@ class WrongClock:
         self._shown = Nanos(0)
         self._conditions: list[ClockCondition] = []
         self._ahead: set[int] = set()
-        """The ``id`` of each ``Strobing`` that puts the clock ahead now."""
+        """The strobes that are in their "ahead" phase, as ``id()`` of their conditions."""
 
     def show(self, true: int) -> Nanos:
         """Return what the clock shows at the true time ``true``."""

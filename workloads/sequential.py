@@ -45,7 +45,7 @@ class SequentialOptions:
 
     registers: int = option(5, "number of registers in a group", least=2, most=100)
     reads_percent: int = option(50, "percentage of reads, each of a whole group", most=100)
-    final_groups_max: int = option(20, "number of recent groups that are read at the end", least=1)
+    final_groups_max: int = option(20, "groups of registers that are read at the end", least=1)
 
 
 @dataclass(frozen=True, slots=True)

@@ -125,7 +125,7 @@ class Cluster:
                     Invariant.LOG_MATCHING,
                     f"{_who(other.seen, here)} had different entries {prefix.index} of term {term}"
                     if differs == prefix.index
-                    else f"{_who(other.seen, here)} had the same entry {prefix.index} of term"
+                    else f"{_who(other.seen, here)} both had an entry {prefix.index} of term"
                     f" {term}, but their logs before it differ, from entry {differs} on",
                     other.seen,
                     here,
@@ -353,8 +353,8 @@ class Cluster:
         if len(supporters) + unheard < len(voters) // 2 + 1:
             findings.report(
                 Invariant.ELECTED,
-                f"{leader} became leader of term {term} though only"
-                f" {', '.join(supporters) or 'nobody'} of {', '.join(voters)} voted for it",
+                f"{leader} became leader of term {term} with only {len(supporters)} of"
+                f" {len(voters)} votes ({', '.join(supporters) or 'none'})",
                 election.sighting,
             )
 

@@ -399,7 +399,7 @@ class _Reads:
             "incompatible-order",
             (self._row(m), self._row(other)),
             f"{self._read(m, one)}, but T2 read {self._words.seen(other, two)}: the two lists "
-            f"differ from element {place} on",
+            f"first differ at position {place}",
         )
 
     def disordered(self, m: int) -> Finding:

@@ -194,9 +194,9 @@ class Diagnosis:
     def _refused(self, ops: Sequence[Op], acts: Acts) -> Found:
         """Say who told a client that an operation had failed, though others saw its effect.
 
-        A failed operation is only evidence if its effect was seen. Only leaders write, so blame the
-        nodes that may have been leader when they were asked; if there are none, blame all nodes
-        that answered.
+        The evidence of an anomaly contains a failed operation only if somebody saw its effect.
+        Only a leader can have executed it, so blame the nodes that may have been leader when the
+        request reached them. If there are none, blame all nodes that answered.
         """
         for op in ops:
             answers = [each for each in self._attempts.get(op.index, ()) if each.returned]

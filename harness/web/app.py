@@ -119,9 +119,7 @@ class _Site:
     def compare(self, request: Request) -> Response:
         names = request.query_params.getlist("run")
         if len(names) != 2:
-            raise HTTPException(
-                400, f"Choose exactly two runs to compare; {len(names)} are chosen."
-            )
+            raise HTTPException(400, f"Choose exactly two runs to compare; you chose {len(names)}.")
         left, right = (page_of(self._named(name)) for name in names)
         return self._page("compare.html", "runs", both=compared(left, right))
 

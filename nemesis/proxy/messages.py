@@ -12,8 +12,8 @@ PREFIX: Final = struct.Struct("!BI")
 class InnerCall(NamedTuple):
     """A request or a reply that shares a message with others.
 
-    ``number`` identifies the call in its stream; ``method`` is "" in a reply.  Only the
-    ``Multiplexed`` that it comes from understands ``content``.
+    ``number`` identifies the call in its stream; ``method`` is "" in a reply.  ``content`` is
+    opaque: only the ``Multiplexed`` object that split the message can read it.
     """
 
     number: int

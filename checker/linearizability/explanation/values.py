@@ -222,8 +222,8 @@ class _Tale:
             else f"{self.acts.attempt(other.first)} had finished at {self.clock(other.begun_by)}"
         )
         return Told(
-            f"{ours} was there from {begun} to {until}; so {theirs} can only have been there "
-            f"before or after that, but {after} and {before}, and each value was written only once",
+            f"the register must have held {ours} from {begun} to {until}. That leaves no time for "
+            f"{theirs}: {after}, and {before} (each value was written only once)",
             "Two values at the same time",
             f"the register held {theirs} at a time when it must have held {ours}",
         )

@@ -199,7 +199,7 @@ def test_equal_entries_after_different_prefixes_are_found_where_they_differ() ->
         node.append(3, 9)
     anomaly = found(judge(n0, n1, n2), "log matching")
     assert anomaly.explanation == (
-        "n0 and n1 had the same entry 3 of term 3, but their logs before it differ, from entry 2 on"
+        "n0 and n1 both had an entry 3 of term 3, but their logs before it differ, from entry 2 on"
     )
 
 

@@ -102,9 +102,7 @@ def test_the_vote_of_a_removed_node_does_not_count() -> None:
     n0, n1, n2, n3 = without_n3()
     n1.lead(2, n3)
     anomaly = found(judge(n0, n1, n2, n3), "elected by a majority")
-    assert anomaly.explanation == (
-        "n1 became leader of term 2 though only n1 of n0, n1, n2 voted for it"
-    )
+    assert anomaly.explanation == ("n1 became leader of term 2 with only 1 of 3 votes (n1)")
 
 
 def test_the_vote_of_another_voter_does() -> None:

@@ -134,10 +134,10 @@ def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]
 def _short(
     operations: Operations, times: Sequence[tuple[int, int]], bringers: Int64s
 ) -> Overdrawn | None:
-    """Return a proof that consecutive appearances of a value outnumber its installers, or None.
+    """Find a period in which the register changed to a value more often than it was written.
 
-    An appearance is a change to the value; ``times`` has two rows for each, from ``_times``.
-    ``bringers`` has the rows of the installers: the operations that can put the value there.
+    Return the proof, or None. ``times`` lists the changes to the value, as ``_times`` returns them.
+    ``bringers`` has the rows of the operations that can write the value.
     """
     began: list[int] = operations.invoked[bringers].tolist()
     ended: list[int] = np.sort(operations.completed[bringers]).tolist()

@@ -32,7 +32,9 @@ def options_of(system: System) -> dict[str, Any]:
         try:
             types = typing.get_type_hints(kind)
         except (NameError, TypeError) as error:
-            raise BadInput(f"--system: the attributes of {kind.__name__}: {error}") from error
+            raise BadInput(
+                f"--system: a type annotation of {kind.__name__} is wrong: {error}"
+            ) from error
         for name in vars(kind).get("__annotations__", {}):
             is_own = not name.startswith("_") and not hasattr(System, name)
             if is_own and hasattr(system, name) and get_origin(types[name]) is not ClassVar:

@@ -200,10 +200,10 @@ def test_two_values_that_were_both_there_all_the_time_exclude_each_other() -> No
     )
     assert anomaly.evidence == (0, 1, 2, 3)
     assert anomaly.explanation == (
-        "key x: 3 was there from event 2413, when process 0's write of 3 had finished, to event "
-        "4342, when process 2's read of 3 began; so 4 can only have been there before or after "
-        "that, but process 3's read of 4 began at event 4165 and process 1's write of 4 had "
-        "finished at event 3940, and each value was written only once"
+        "key x: the register must have held 3 from event 2413, when process 0's write of 3 had "
+        "finished, to event 4342, when process 2's read of 3 began. That leaves no time for 4: "
+        "process 3's read of 4 began at event 4165, and process 1's write of 4 had finished at "
+        "event 3940 (each value was written only once)"
     )
 
 
@@ -217,8 +217,8 @@ def test_values_changed_into_each_other_are_there_in_one_stretch() -> None:
         7: cas x 5 -> 15: swapped  [9840, 9900]
         """
     )
-    assert "2 and then 5 and then 15 was there from event 883" in anomaly.explanation
-    assert "so 18 can only have been there before or after that" in anomaly.explanation
+    assert "held 2 and then 5 and then 15 from event 883" in anomaly.explanation
+    assert "That leaves no time for 18" in anomaly.explanation
 
 
 def test_what_an_unknown_cas_expected_later_is_no_evidence() -> None:
