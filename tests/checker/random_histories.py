@@ -18,7 +18,8 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import Op, changed
+from tests.ops import op_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,9 +99,9 @@ def spoiled_history(rng: random.Random, shape: Shape) -> History:
         at = rng.randrange(len(ops))
         op = ops[at]
         if isinstance(op.outcome, Ok) and op.outcome.values:
-            ops[at] = _with_outcome(op, Ok((rng.choice(_values(shape, ops)),)))
+            ops[at] = changed(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
         elif isinstance(op.outcome, Ok):
-            ops[at] = _with_outcome(op, Failed("spoiled"))
+            ops[at] = changed(op, outcome=Failed("spoiled"))
     return History.of(ops)
 
 
@@ -109,7 +110,7 @@ def nonsense_history(rng: random.Random, shape: Shape) -> History:
     ops = list(correct_history(rng, shape).ops)
     for at, op in enumerate(ops):
         if isinstance(op.outcome, Ok) and op.outcome.values:
-            ops[at] = _with_outcome(op, Ok((rng.choice(_values(shape, ops)),)))
+            ops[at] = changed(op, outcome=Ok((rng.choice(_values(shape, ops)),)))
     return History.of(ops)
 
 
@@ -118,17 +119,6 @@ def _values(shape: Shape, ops: list[Op]) -> list[Scalar]:
         return [None, *range(shape.values)]
     written = (op.call for op in ops)
     return [None, *(call.value for call in written if isinstance(call, Write))]
-
-
-def _with_outcome(op: Op, outcome: Outcome) -> Op:
-    return Op(
-        index=op.index,
-        process=op.process,
-        call=op.call,
-        outcome=outcome,
-        invoked=op.invoked,
-        completed=op.completed,
-    )
 
 
 def _attempts(rng: random.Random, shape: Shape) -> list[_Attempt]:
@@ -182,13 +172,6 @@ def _outcome(attempt: _Attempt, answer: tuple[Scalar, ...]) -> Outcome:
 
 def _history(attempts: list[_Attempt], finished: dict[int, tuple[Call, Outcome]]) -> History:
     return History.of(
-        Op(
-            index=number,
-            process=ProcessId(attempt.process),
-            call=finished[number][0],
-            outcome=finished[number][1],
-            invoked=Nanos(attempt.invoked),
-            completed=FOREVER if attempt.ending == "unknown" else Nanos(attempt.completed),
-        )
+        op_of(number, attempt.process, *finished[number], (attempt.invoked, attempt.completed))
         for number, attempt in enumerate(attempts)
     )

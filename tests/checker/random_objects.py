@@ -31,8 +31,8 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import Op
-from tests.checker.random_histories import Shape, _attempts, _history, _outcome, _with_outcome
+from hearsay.histories.op import Op, changed
+from tests.checker.random_histories import Shape, _attempts, _history, _outcome
 from tests.checker.sequential import (
     COUNTER,
     FENCED_MUTEX,
@@ -112,10 +112,10 @@ def spoiled_history(rng: random.Random, shape: Shape, subject: Subject) -> Histo
             and type(other.call) is type(one.call)
             and rng.random() < 0.6
         ):
-            ops[one.index] = _with_outcome(one, other.outcome)
-            ops[other.index] = _with_outcome(other, one.outcome)
+            ops[one.index] = changed(one, outcome=other.outcome)
+            ops[other.index] = changed(other, outcome=one.outcome)
         else:
-            ops[one.index] = _with_outcome(one, _other_outcome(rng, one, ops))
+            ops[one.index] = changed(one, outcome=_other_outcome(rng, one, ops))
     return History.of(ops)
 
 
@@ -128,7 +128,7 @@ def shuffled_history(rng: random.Random, shape: Shape, subject: Subject) -> Hist
             sorts.setdefault(type(op.call), []).append(op)
     for alike in sorts.values():
         for op, other in zip(alike, rng.sample(alike, len(alike)), strict=True):
-            ops[op.index] = _with_outcome(op, other.outcome)
+            ops[op.index] = changed(op, outcome=other.outcome)
     return History.of(ops)
 
 

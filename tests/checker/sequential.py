@@ -35,8 +35,18 @@ Run: TypeAlias = Callable[[State, Call], tuple[Answer, State] | None]
 """Maps (state, call) to (answer, next state), or to ``None`` if the call must wait."""
 
 
+class _Plain:
+    """The part of a model that the definition of linearizability does not need."""
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        return False
+
+    def describe(self, state: State) -> str:
+        return str(state)
+
+
 @dataclass(frozen=True, slots=True)
-class Sequential:
+class Sequential(_Plain):
     """A model made of what the object does; its states are tuples."""
 
     name: str
@@ -54,12 +64,6 @@ class Sequential:
         if outcome is None or self.agree(call, outcome.values, answer):
             return after
         return Inconsistent(f"the answer would have been {answer}")
-
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return False
-
-    def describe(self, state: State) -> str:
-        return str(state)
 
 
 def _run_register(state: State, call: Call) -> tuple[Answer, State] | None:
@@ -198,7 +202,7 @@ def run_fenced(state: State, call: Call) -> tuple[Answer, State] | None:
 
 
 @dataclass(frozen=True, slots=True)
-class FencedMutex:
+class FencedMutex(_Plain):
     """A mutex with fencing tokens. They may skip numbers, so the answer decides the next state."""
 
     name: str = "fenced-mutex"
@@ -215,19 +219,13 @@ class FencedMutex:
         assert isinstance(last, int)
         return (token, call.owner) if token > last else Inconsistent("the token is too small")
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return False
-
-    def describe(self, state: State) -> str:
-        return str(state)
-
 
 def run_ids(state: State, call: Call) -> tuple[Answer, State] | None:
     return (len(state),), (*state, len(state))
 
 
 @dataclass(frozen=True, slots=True)
-class UniqueIds:
+class UniqueIds(_Plain):
     """A generator of ids, which may return any id that it has not returned before."""
 
     name: str = "unique-ids"
@@ -239,12 +237,6 @@ class UniqueIds:
         if outcome.values[0] in state:
             return Inconsistent("it was given out before")
         return (*state, *outcome.values)
-
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return False
-
-    def describe(self, state: State) -> str:
-        return str(state)
 
 
 FENCED_MUTEX = FencedMutex()
@@ -266,7 +258,7 @@ MUTEX = semaphore(1)
 
 
 @dataclass(frozen=True, slots=True)
-class UnorderedQueue:
+class UnorderedQueue(_Plain):
     """A queue that returns any of its items, so the answer decides the next state."""
 
     name: str = "unordered-queue"
@@ -289,12 +281,6 @@ class UnorderedQueue:
                 return tuple(left)
             case _:
                 raise AssertionError(call)
-
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        return False
-
-    def describe(self, state: State) -> str:
-        return str(state)
 
 
 UNORDERED_QUEUE = UnorderedQueue()

@@ -34,9 +34,9 @@ from hearsay.histories.call import (
 from hearsay.histories.columns import SAMPLES, observing, to_columns
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
+from tests.ops import op_of
 
 CALLS = (
     *SAMPLES,
@@ -74,14 +74,7 @@ CHECKERS = dict(checkers())
 def judged(checker: Checker, exchanges: Iterable[tuple[Call, Outcome]]) -> Verdict:
     """Judge these calls, made one after the other, each by its own process."""
     history = History.of(
-        Op(
-            index=number,
-            process=ProcessId(number),
-            call=call,
-            outcome=outcome,
-            invoked=Nanos(2 * number),
-            completed=FOREVER if isinstance(outcome, Indeterminate) else Nanos(2 * number + 1),
-        )
+        op_of(number, number, call, outcome, (2 * number, 2 * number + 1))
         for number, (call, outcome) in enumerate(exchanges)
     )
     try:
@@ -152,14 +145,7 @@ OBSERVING = {
 def test_an_observation_is_an_answer_that_tells_something_of_the_state(call: Call) -> None:
     f = call.__struct_config__.tag
     ops = [
-        Op(
-            index=number,
-            process=ProcessId(0),
-            call=call,
-            outcome=outcome,
-            invoked=Nanos(number),
-            completed=Nanos(number),
-        )
+        op_of(number, 0, call, outcome, (number, number))
         for number, outcome in enumerate(
             [Ok(values) for values in ((), (None,), ((),), ("",), (False,), (0,), (5,), (True,))]
         )

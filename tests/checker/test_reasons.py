@@ -3,19 +3,12 @@ from __future__ import annotations
 from hearsay.checker.reasons import Reason, grouped, reasons_of
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import Op
+from tests.ops import op_of
 
 
 def op(index: int, outcome: Outcome) -> Op:
-    completed = FOREVER if isinstance(outcome, Indeterminate) else Nanos(index)
-    return Op(
-        index=index,
-        process=ProcessId(index),
-        call=Read("x"),
-        outcome=outcome,
-        invoked=Nanos(index),
-        completed=completed,
-    )
+    return op_of(index, index, Read("x"), outcome, (index, index))
 
 
 def test_the_most_frequent_reasons_come_first_and_answers_have_none() -> None:

@@ -11,15 +11,7 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.judging.judge import judge
 from hearsay.harness.simulated.run import simulate
-from hearsay.histories.call import (
-    Call,
-    CompareAndSet,
-    Failed,
-    Indeterminate,
-    Ok,
-    Read,
-    Write,
-)
+from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.formats.form import Form
 from hearsay.histories.formats.forms.counters import Locks
 from hearsay.histories.formats.forms.registers import Registers
@@ -28,8 +20,9 @@ from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import Nanos
 from hearsay.workloads.catalogue import WORKLOADS, workload
+from tests.ops import op_of
 
 
 def read_back(history: History, file: Path, form: Form) -> Reading:
@@ -60,14 +53,7 @@ def history_of(*answers: Ok | Failed | Indeterminate) -> History:
     calls: tuple[Call, ...] = (Write("x", 1), Read("x"), CompareAndSet("x", 1, 2), Write("y", 5))
     return History.of(
         (
-            Op(
-                index=number,
-                process=ProcessId(number),
-                call=call,
-                outcome=answer,
-                invoked=Nanos(10 * number),
-                completed=FOREVER if isinstance(answer, Indeterminate) else Nanos(10 * number + 5),
-            )
+            op_of(number, number, call, answer, (10 * number, 10 * number + 5))
             for number, (call, answer) in enumerate(zip(calls, answers, strict=True))
         ),
         (

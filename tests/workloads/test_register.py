@@ -23,11 +23,12 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op
+from hearsay.histories.op import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
 from hearsay.workloads.catalogue import WORKLOADS, workload
 from hearsay.workloads.generators.base import Limit
 from hearsay.workloads.generators.simulation import SimulatedCall, simulate
+from tests.ops import op_of
 
 WORKLOAD = workload("register", {"keys-active": 4, "ops-per-key": 30, "concurrency-per-key-max": 3})
 
@@ -146,14 +147,7 @@ def test_reads_ask_for_linearizability() -> None:
 
 def judged(done: list[SimulatedCall]) -> Verdict:
     ops = [
-        Op(
-            index=index,
-            process=one.process,
-            call=one.call,
-            outcome=one.outcome,
-            invoked=one.invoked,
-            completed=FOREVER if isinstance(one.outcome, Indeterminate) else one.completed,
-        )
+        op_of(index, one.process, one.call, one.outcome, (one.invoked, one.completed))
         for index, one in enumerate(done)
     ]
     history = History.of(ops)

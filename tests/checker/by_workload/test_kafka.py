@@ -13,7 +13,8 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import Ok, Poll, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import Nanos, Op, ProcessId
+from hearsay.histories.op import Op
+from tests.ops import op_of
 
 SENT = """
     0: txn { send x 10; send x 11; send x 12 } -> 0 | 1 | 2   [0, 1]"""
@@ -145,14 +146,5 @@ def played(rng: random.Random, *, forgets: bool) -> History:
             seen = [message for message in log if message[0] >= start][: rng.randrange(6)]
             call, answer = Txn("", (Poll(key, start),)), Ok((tuple(p for m in seen for p in m),))
             positions[process, key] = seen[-1][0] + 1 if seen else start
-        ops.append(
-            Op(
-                index=at,
-                process=ProcessId(process),
-                call=call,
-                outcome=answer,
-                invoked=Nanos(2 * at),
-                completed=Nanos(2 * at + 1),
-            )
-        )
+        ops.append(op_of(at, process, call, answer, (2 * at, 2 * at + 1)))
     return History.of(ops)

@@ -18,7 +18,8 @@ from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Nanos
+from tests.ops import op_of
 
 GOOD = {
     "bank": """
@@ -429,14 +430,7 @@ def simulated(
         made.append((invoked, completed, process, asked, answer(asked)))
     made.sort(key=lambda op: op[:2])
     return History.of(
-        Op(
-            index=index,
-            process=ProcessId(process),
-            call=asked,
-            outcome=outcome,
-            invoked=Nanos(invoked),
-            completed=Nanos(completed),
-        )
+        op_of(index, process, asked, outcome, (invoked, completed))
         for index, (invoked, completed, process, asked, outcome) in enumerate(made)
     )
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
 
 import pytest
 
@@ -19,29 +18,14 @@ from hearsay.checker.linearizability.search.compiled.search import search_window
 from hearsay.checker.linearizability.search.search import Stuck, _Entry, _Search, search
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
-from hearsay.histories.call import Call, CompareAndSet, Indeterminate, Ok, Write
+from hearsay.histories.call import Call, CompareAndSet, Ok, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed
-from tests.checker.linearizability.late_reads import late_reads
+from hearsay.histories.op import Nanos, Op, ProcessId, changed
 from tests.checker.oracle import is_linearizable
+from tests.ops import crashed, late_reads
 
 MODEL = CasRegister()
-
-
-def crashed(calls: Sequence[Call]) -> list[Op]:
-    """Make an indeterminate operation for each call, each by its own process, at the start."""
-    return [
-        Op(
-            index=number,
-            process=ProcessId(number),
-            call=call,
-            outcome=Indeterminate("crashed"),
-            invoked=Nanos(number),
-            completed=FOREVER,
-        )
-        for number, call in enumerate(calls)
-    ]
 
 
 def few_answered(rng: random.Random) -> list[Op]:

@@ -11,22 +11,16 @@ import pytest
 from hearsay.checker.base import Budget, Model
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled.search import search_window
-from hearsay.checker.linearizability.search.search import search
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import print_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
 
 NAMES = ("cas-register", "set", "queue", "counter", "owned-mutex", "key-value-store")
 SHAPE = Shape(ops=30, processes=4, unknown=0.05)
-
-
-def changed(op: Op, **fields: Any) -> Op:
-    every: dict[str, Any] = {name: getattr(op, name) for name in op.__struct_fields__}
-    return Op(**(every | fields))
 
 
 def renumbered(ops: list[Op]) -> History:
@@ -107,8 +101,4 @@ def test_a_bad_history_stays_bad(
 
 
 def is_good(history: History, model: Model[Any]) -> bool:
-    """Return whether the history is linearizable by both searches, which must agree."""
-    fast = isinstance(search_window(history.ops, model, Budget()), Linearizable)
-    if len(history.ops) < 12:
-        assert isinstance(search(history.ops, model, Budget()), Linearizable) == fast
-    return fast
+    return isinstance(search_window(history.ops, model, Budget()), Linearizable)

@@ -14,7 +14,7 @@ from hearsay.checker.verdict import Valid
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
-from hearsay.histories.op import Nanos, Op, ProcessId
+from tests.ops import op_of
 
 MODEL = CasRegister()
 
@@ -54,14 +54,7 @@ def touching_history(rng: random.Random) -> History:
     planned.sort(key=lambda op: op[0])
     return History(
         tuple(
-            Op(
-                index=index,
-                process=ProcessId(process),
-                call=call,
-                outcome=outcome,
-                invoked=Nanos(invoked),
-                completed=Nanos(ends),
-            )
+            op_of(index, process, call, outcome, (invoked, ends))
             for index, (invoked, process, ends, call, outcome) in enumerate(planned)
         )
     )

@@ -23,14 +23,14 @@ from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
-from hearsay.histories.call import Add, Call, Contains, Indeterminate, Ok, Read, Remove, Write
+from hearsay.histories.call import Add, Call, Contains, Increment, Ok, Read, Remove, Write
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
-from tests.checker.linearizability.late_reads import late_reads
+from hearsay.histories.op import FOREVER
 from tests.checker.oracle import is_linearization
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape, correct_history
+from tests.ops import crashed, late_reads, op_of
 
 MODEL = CasRegister()
 
@@ -64,70 +64,35 @@ def is_linearization_quickly(order: tuple[int, ...], history: History) -> bool:
 def test_more_than_sixty_four_operations_at_once() -> None:
     # The bits of such a window need several words.
     ops = [
-        Op(
-            index=number,
-            process=ProcessId(number),
-            call=Write("x", number),
-            outcome=Ok(),
-            invoked=Nanos(number),
-            completed=Nanos(10_000),
-        )
-        for number in range(150)
+        op_of(number, number, Write("x", number), Ok(), (number, 10_000)) for number in range(150)
     ]
     ops += [
-        Op(
-            index=150 + number,
-            process=ProcessId(1000),
-            call=Read("x"),
-            outcome=Ok((value,)),
-            invoked=Nanos(1000 + 2 * number),
-            completed=Nanos(1001 + 2 * number),
-        )
+        op_of(150 + number, 1000, Read("x"), Ok((value,)), (1000 + 2 * number, 1001 + 2 * number))
         for number, value in enumerate((3, 149, 70, 66))
     ]
     found = search_window(ops, MODEL, Budget(), traced=True)
     assert isinstance(found, Linearizable)
     assert is_linearization(found.order().tolist(), ops, MODEL)
-    again = Op(
-        index=154,
-        process=ProcessId(1000),
-        call=Read("x"),
-        outcome=Ok((149,)),
-        invoked=Nanos(2000),
-        completed=Nanos(2001),
-    )
+    again = op_of(154, 1000, Read("x"), Ok((149,)), (2000, 2001))
     assert isinstance(search_window([*ops, again], MODEL, Budget()), Stuck)
-
-
-def crashed_writes(many: int, distinct: int) -> list[Op]:
-    return [
-        Op(
-            index=number,
-            process=ProcessId(number),
-            call=Write("x", number % distinct),
-            outcome=Indeterminate("crashed"),
-            invoked=Nanos(number),
-            completed=FOREVER,
-        )
-        for number in range(many)
-    ]
 
 
 def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
     rng = random.Random(2)
     values: list[int | None] = [rng.randrange(5) for _ in range(500)]
-    ops = [*crashed_writes(400, 5), *late_reads(values, 400)]
+    writes = crashed([Write("x", number % 5) for number in range(400)])
+    ops = [*writes, *late_reads(values, 400)]
     # Every change of the value uses up one write, and 80 writes of each value are too few.
     changes = [at for at in range(1, 500) if values[at] != values[at - 1]]
     assert len(changes) > 390
     budget = Budget(states_max=2_000)
     assert isinstance(search_window(ops, MODEL, budget), Stuck)
-    few = [*crashed_writes(400, 5), *late_reads(values[:250], 400)]
+    few = [*writes, *late_reads(values[:250], 400)]
     assert isinstance(search_window(few, MODEL, budget), Linearizable)
 
 
 def test_more_members_of_one_kind_than_a_lane_counts() -> None:
-    ops = [*crashed_writes(33_000, 1), *late_reads([0, 0], 33_000)]
+    ops = [*crashed([Write("x", 0)] * 33_000), *late_reads([0, 0], 33_000)]
     assert isinstance(search_window(ops, MODEL, Budget()), Linearizable)
 
 
@@ -167,41 +132,13 @@ def test_a_deadline_is_asked_again_and_again() -> None:
 
 
 def hard_sums() -> History:
-    from hearsay.histories.call import Increment  # noqa: PLC0415
-
-    ops = [
-        Op(
-            index=number,
-            process=ProcessId(number),
-            call=Increment("x", 3**number),
-            outcome=Indeterminate("crashed"),
-            invoked=Nanos(number),
-            completed=FOREVER,
-        )
-        for number in range(30)
-    ]
+    ops = crashed([Increment("x", 3**number) for number in range(30)])
     ops += [
-        Op(
-            index=30 + number,
-            process=ProcessId(100),
-            call=Increment("x", 2),
-            outcome=Ok(),
-            invoked=Nanos(100 + 2 * number),
-            completed=Nanos(101 + 2 * number),
-        )
+        op_of(30 + number, 100, Increment("x", 2), Ok(), (100 + 2 * number, 101 + 2 * number))
         for number in range(10)
     ]
     # 20, plus distinct powers of three: no such sum is 22.
-    ops.append(
-        Op(
-            index=40,
-            process=ProcessId(100),
-            call=Read("x"),
-            outcome=Ok((22,)),
-            invoked=Nanos(200),
-            completed=Nanos(201),
-        )
-    )
+    ops.append(op_of(40, 100, Read("x"), Ok((22,)), (200, 201)))
     return History.of(ops)
 
 
@@ -252,14 +189,7 @@ def test_a_bad_stretch_is_bad_far_into_a_wide_history() -> None:
     calls: list[tuple[Call, Ok]] = [(Write("k0", 1), Ok()), (Read("k0"), Ok((2,)))]
     calls.append((Write("k0", 2), Ok()))
     bad = [
-        Op(
-            index=3000 + number,
-            process=ProcessId(5000),
-            call=call,
-            outcome=outcome,
-            invoked=Nanos(end + 2 * number),
-            completed=Nanos(end + 2 * number + 1),
-        )
+        op_of(3000 + number, 5000, call, outcome, (end + 2 * number, end + 2 * number + 1))
         for number, (call, outcome) in enumerate(calls)
     ]
     found = search_window([*history.ops, *bad], MODEL, Budget())
@@ -324,15 +254,7 @@ def test_the_elements_of_a_set_share_a_search(
     steps += [(Add("x", n), Ok()) for n in range(64)]
     steps += [(Remove("x", n), Ok((True,))) for n in range(0, 64, 2)]
     history = History.of(
-        Op(
-            index=at,
-            process=ProcessId(0),
-            call=call,
-            outcome=outcome,
-            invoked=Nanos(at),
-            completed=Nanos(at + 1),
-        )
-        for at, (call, outcome) in enumerate(steps)
+        op_of(at, 0, call, outcome, (at, at + 1)) for at, (call, outcome) in enumerate(steps)
     )
     searches = Mock(wraps=DepthFirst)
     monkeypatch.setattr(engine, "DepthFirst", searches)

@@ -8,9 +8,8 @@ from typing import Any
 from hearsay.checker.base import Inconsistent, Model
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 from tests.checker.oracles.vocabulary import Vocabulary
-from tests.checker.random_histories import Shape, _Attempt, _attempts
+from tests.checker.random_histories import Shape, _attempts, _history
 
 
 def random_history(
@@ -45,23 +44,8 @@ def random_history(
         if attempt.ending == "unknown":
             outcome = Indeterminate("timed out")
         finished[number] = call, outcome
-    return History.of(
-        _op(number, attempt, *finished.get(number, (vocabulary.draw(rng), _ineffective(attempt))))
-        for number, attempt in enumerate(attempts)
-    )
-
-
-def _ineffective(attempt: _Attempt) -> Outcome:
-    return Indeterminate("timed out") if attempt.ending == "unknown" else Failed("refused")
-
-
-def _op(number: int, attempt: _Attempt, call: Call, outcome: Outcome) -> Op:
-    unknown = isinstance(outcome, Indeterminate)
-    return Op(
-        index=number,
-        process=ProcessId(attempt.process),
-        call=call,
-        outcome=outcome,
-        invoked=Nanos(attempt.invoked),
-        completed=FOREVER if unknown else Nanos(attempt.completed),
-    )
+    for number, attempt in enumerate(attempts):
+        lost = attempt.ending == "unknown"
+        outcome = Indeterminate("timed out") if lost else Failed("refused")
+        finished.setdefault(number, (vocabulary.draw(rng), outcome))
+    return _history(attempts, finished)

@@ -20,7 +20,8 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import Op
+from tests.ops import op_of
 
 State: TypeAlias = dict[str, Value]
 
@@ -252,11 +253,6 @@ def _op(index: int, attempt: Attempt, lost: bool) -> Op:
         outcome = Indeterminate("lost")
     # A process without an answer is retired, so each lost transaction has its own.
     process = 1000 + index if lost else attempt.process
-    return Op(
-        index=index,
-        process=ProcessId(process),
-        call=Txn("", attempt.micro),
-        outcome=outcome,
-        invoked=Nanos(attempt.invoked),
-        completed=FOREVER if isinstance(outcome, Indeterminate) else Nanos(attempt.completed),
+    return op_of(
+        index, process, Txn("", attempt.micro), outcome, (attempt.invoked, attempt.completed)
     )

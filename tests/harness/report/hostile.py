@@ -13,6 +13,7 @@ from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from tests.ops import op_of
 
 ATTACK: Final = "document.title='pwned'+' by script'"
 NASTY: Final = (
@@ -89,13 +90,8 @@ def _ops() -> list[Op]:
                 outcome=Ok(((text, text),)) if number % 2 else Failed(text),
                 **timing,
             ),
-            Op(
-                index=number * 3 + 2,
-                process=ProcessId(owner + 2),
-                call=Write(text, None),
-                outcome=Indeterminate(text),
-                invoked=begun,
-                completed=FOREVER,
+            op_of(
+                number * 3 + 2, owner + 2, Write(text, None), Indeterminate(text), (begun, FOREVER)
             ),
         ]
     return ops

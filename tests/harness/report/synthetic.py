@@ -33,9 +33,10 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Nanos, changed
 from hearsay.system_under_test.names import MS, SECOND
 from tests.checker.verdicts import valid
+from tests.ops import op_of
 
 NODES: Final = ("n0", "n1", "n2")
 TIMEOUT: Final = 1_500 * MS
@@ -99,14 +100,7 @@ def synthetic_history(seed: int = 7, shape: Shape | None = None) -> History:
         ready.append((now + latency + pause, client))
     drafts.sort(key=lambda draft: draft[0])
     ops = tuple(
-        Op(
-            index=index,
-            process=ProcessId(owner),
-            call=call,
-            outcome=outcome,
-            invoked=Nanos(invoked),
-            completed=Nanos(completed),
-        )
+        op_of(index, owner, call, outcome, (invoked, completed))
         for index, (invoked, owner, call, outcome, completed) in enumerate(drafts)
     )
     return History.of(ops, _faults(scale))
@@ -274,14 +268,7 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
     )
     assert isinstance(old.call, Write)
     assert isinstance(new.call, Write)
-    ops[read.index] = Op(
-        index=read.index,
-        process=read.process,
-        call=read.call,
-        outcome=Ok((old.call.value,)),
-        invoked=read.invoked,
-        completed=read.completed,
-    )
+    ops[read.index] = changed(read, outcome=Ok((old.call.value,)))
     shown = {old.index, new.index, read.index, *([pending.index] if pending else [])}
     anomaly = Anomaly(
         kind="nonlinearizable",
@@ -391,13 +378,12 @@ def unknown_report() -> ReportData:
 def skewed_report() -> ReportData:
     """Make a report of two transactions that missed each other's writes."""
     ops = [
-        Op(
-            index=index,
-            process=ProcessId(index),
-            call=Txn("", (Read(missed), Append(written, index + 1))),
-            outcome=Ok(((),)),
-            invoked=Nanos(index * MS),
-            completed=Nanos((index + 5) * MS),
+        op_of(
+            index,
+            index,
+            Txn("", (Read(missed), Append(written, index + 1))),
+            Ok(((),)),
+            (index * MS, (index + 5) * MS),
         )
         for index, (missed, written) in enumerate((("x", "y"), ("y", "x")))
     ]

@@ -7,20 +7,16 @@ import pytest
 from hearsay.harness.report.drawing import OPS_MAX, Bar, draw, offending_index
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op
 from tests.harness.report.synthetic import Shape, synthetic_history
+from tests.ops import op_of
 
 
 def op(index: int, process: int, invoked: int, completed: int) -> Op:
-    is_open = completed == FOREVER
-    return Op(
-        index=index,
-        process=ProcessId(process),
-        call=Write("x", index) if is_open else Read("x"),
-        outcome=Indeterminate("timed out") if is_open else Ok((1,)),
-        invoked=Nanos(invoked),
-        completed=Nanos(completed),
-    )
+    if completed == FOREVER:
+        call, lost = Write("x", index), Indeterminate("timed out")
+        return op_of(index, process, call, lost, (invoked, completed))
+    return op_of(index, process, Read("x"), Ok((1,)), (invoked, completed))
 
 
 def right(bar: Bar) -> float:

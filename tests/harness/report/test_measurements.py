@@ -18,20 +18,14 @@ from hearsay.harness.report.measurements import (
 )
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Nanos, Op
 from hearsay.system_under_test.names import SECOND
 from tests.harness.report.synthetic import synthetic_history
+from tests.ops import op_of
 
 
 def op(index: int, invoked: int, completed: int, outcome: Outcome | None = None) -> Op:
-    return Op(
-        index=index,
-        process=ProcessId(index),
-        call=Read("x"),
-        outcome=outcome or Ok((None,)),
-        invoked=Nanos(invoked),
-        completed=Nanos(completed),
-    )
+    return op_of(index, index, Read("x"), outcome or Ok((None,)), (invoked, completed))
 
 
 def history(*ops: Op) -> History:

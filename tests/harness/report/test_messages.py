@@ -18,21 +18,12 @@ from hearsay.histories.cluster.trace import (
     VoteTold,
 )
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from tests.ops import op_of
 
 
 def history(*, answered: bool = True) -> History:
     return History.of(
-        [
-            Op(
-                index=0,
-                process=ProcessId(3),
-                call=Write("x", 1),
-                outcome=Ok() if answered else Indeterminate("timed out"),
-                invoked=Nanos(100),
-                completed=Nanos(190) if answered else FOREVER,
-            )
-        ]
+        [op_of(0, 3, Write("x", 1), Ok() if answered else Indeterminate("timed out"), (100, 190))]
     )
 
 

@@ -21,7 +21,7 @@ from hearsay.harness.report.page import ANOMALIES_MAX, anomaly_views, headline, 
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos, Op, ProcessId
+from hearsay.histories.op import Nanos
 from tests.checker.verdicts import valid
 from tests.harness.report.hostile import hostile_report
 from tests.harness.report.synthetic import (
@@ -32,6 +32,7 @@ from tests.harness.report.synthetic import (
     valid_report,
 )
 from tests.harness.report.unpacking import unpacked
+from tests.ops import op_of
 
 ALL_TAGS_THAT_LOAD = frozenset({"link", "img", "iframe", "object", "embed", "audio", "video"})
 """Tags that must not occur in the page; scripts and styles are embedded in it."""
@@ -184,14 +185,7 @@ def test_the_policy_of_the_page_allows_exactly_its_own_script(report: ReportData
 
 
 def test_a_run_of_one_instant_renders() -> None:
-    op = Op(
-        index=0,
-        process=ProcessId(0),
-        call=Read("x"),
-        outcome=Ok((None,)),
-        invoked=Nanos(0),
-        completed=Nanos(0),
-    )
+    op = op_of(0, 0, Read("x"), Ok((None,)), (0, 0))
     assert "VALID" in render(report_of(History.of([op]), {"linearizability": valid()}))
 
 

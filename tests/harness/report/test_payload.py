@@ -32,7 +32,7 @@ from hearsay.histories.call import Append, Indeterminate, Ok, Read, Txn
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import parse_history
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.op import FOREVER, Nanos, Op
 from hearsay.histories.pairing import pair
 from tests.harness.report.hostile import NASTY
 from tests.harness.report.synthetic import (
@@ -44,6 +44,7 @@ from tests.harness.report.synthetic import (
     two_leaders,
 )
 from tests.harness.report.unpacking import unpacked
+from tests.ops import op_of
 
 
 def test_script_json_parses_back_and_cannot_leave_its_element() -> None:
@@ -97,15 +98,8 @@ def test_a_client_keeps_its_row_when_it_goes_on_as_a_new_process() -> None:
 
 def test_processes_of_any_number_share_rows_only_if_one_succeeds_the_other() -> None:
     def op(index: int, process: int, invoked: int, completed: int) -> Op:
-        is_open = completed == FOREVER
-        return Op(
-            index=index,
-            process=ProcessId(process),
-            call=Read("x"),
-            outcome=Indeterminate("?") if is_open else Ok((None,)),
-            invoked=Nanos(invoked),
-            completed=Nanos(completed),
-        )
+        outcome = Indeterminate("?") if completed == FOREVER else Ok((None,))
+        return op_of(index, process, Read("x"), outcome, (invoked, completed))
 
     ops = [op(0, 6, 0, 10), op(1, 7, 5, FOREVER), op(2, 8, 9, 12), op(3, 9, 20, 21)]
     assert clients_of(ops) == [6, 7, 7, 9]

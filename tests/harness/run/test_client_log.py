@@ -9,7 +9,6 @@ from msgspec import structs
 from hearsay.harness.run.client_log import Attempt, ClientLog, by_operation, read_attempts
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.op import Nanos, Op, ProcessId
 from hearsay.system_under_test.gossip_raft.core.client_session import NO_TERM
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -20,6 +19,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, RequestId
 from hearsay.system_under_test.names import NodeId
+from tests.ops import op_of
 
 QUESTION = Message(
     "p3", "n1", RequestId(1), NO_TERM, (), ReadKeys(("x",), Consistency.LINEARIZABLE)
@@ -66,14 +66,7 @@ def test_after_its_end_or_on_a_full_disk_nothing_is_written_and_nothing_raised()
 
 def test_every_attempt_belongs_to_the_operation_under_way_when_it_was_made() -> None:
     ops = [
-        Op(
-            index=index,
-            process=ProcessId(3),
-            call=Read("x"),
-            outcome=Ok((None,)),
-            invoked=Nanos(begun),
-            completed=Nanos(begun + 50),
-        )
+        op_of(index, 3, Read("x"), Ok((None,)), (begun, begun + 50))
         for index, begun in enumerate((100, 200, 300))
     ]
     attempts = [Attempt(client="p3", node="n1", departed=at) for at in (310, 100, 150, 5)]

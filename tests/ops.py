@@ -1,0 +1,35 @@
+"""Make operations of histories from plain numbers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+
+
+def op_of(index: int, process: int, call: Call, outcome: Outcome, during: tuple[int, int]) -> Op:
+    """Make an operation; if its outcome is unknown, it never ends, whatever ``during`` says."""
+    return Op(
+        index=index,
+        process=ProcessId(process),
+        call=call,
+        outcome=outcome,
+        invoked=Nanos(during[0]),
+        completed=FOREVER if isinstance(outcome, Indeterminate) else Nanos(during[1]),
+    )
+
+
+def crashed(calls: Sequence[Call]) -> list[Op]:
+    """Make crashed operations, each of a client of its own, that are called from the start on."""
+    return [
+        op_of(n, n, call, Indeterminate("crashed"), (n, FOREVER)) for n, call in enumerate(calls)
+    ]
+
+
+def late_reads(values: list[int | None], since: int) -> list[Op]:
+    """Make reads of key "x" that return ``values``; their indices begin with ``since``."""
+    return [
+        op_of(since + n, 10_000, Read("x"), Ok((value,)), (10_000 + 2 * n, 10_001 + 2 * n))
+        for n, value in enumerate(values)
+    ]
