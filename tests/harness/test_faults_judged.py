@@ -10,9 +10,6 @@ from hearsay.harness.cli.inspecting.check import FileOptions, check_file
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.judging.analysis import analyze
 from hearsay.harness.run.options import RunOptions
-from hearsay.harness.run.provenance import record_of
-from hearsay.harness.run.store import RunStore
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, Simulated, simulate
 from hearsay.histories.cluster.event import FaultEnded
 from hearsay.nemesis.fault import CrashAt, Fault, Isolate, Kill
@@ -20,6 +17,7 @@ from hearsay.nemesis.schedule import Timed, arranged
 from hearsay.nemesis.target import Leader
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.names import SECOND, Nanos
+from tests.harness.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)
 """A fault that never occurs: no node has that many effects in a few seconds."""
@@ -42,8 +40,7 @@ def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> No
     assert isinstance(vain, Inconclusive)
     assert vain.cause is Cause.NOTHING_TO_CHECK
     assert "had no effect: no node reached the crash point" in vain.detail
-    record = record_of(simulated.plan.config, "hearsay ...", (), 0, world=simulated.plan.world)
-    run = write_run(RunStore(tmp_path), record, simulated)
+    run = store_run(tmp_path, simulated)
     again = analyze(run, Budget())
     assert again.verdicts["faults"] == vain
     assert isinstance(again.verdict, Inconclusive)

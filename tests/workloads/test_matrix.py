@@ -20,10 +20,7 @@ from hearsay.harness.exit_codes import of_verdict
 from hearsay.harness.judging.judge import judge
 from hearsay.harness.judging.question import CheckOptions
 from hearsay.harness.run.options import RunOptions
-from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.resolve import check_options, workload_of
-from hearsay.harness.run.store import RunStore
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.kinds import KINDS
@@ -31,6 +28,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import Setting
+from tests.harness.stored import store_run
 from tests.sampling import deep_after
 
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
@@ -171,11 +169,10 @@ def bugs_found_by(workload: str) -> str:
     return ", ".join(f"{bug} ({' and '.join(sorted(seen))})" for bug, seen in found.items())
 
 
-def judged_alike(store: RunStore, simulated: Simulated) -> Verdict:
+def judged_alike(store: Path, simulated: Simulated) -> Verdict:
     """Judge a run, and its journal as a file, with and without naming the workload."""
     plan, verdicts = simulated.plan, simulated.verdicts(Budget())
-    record = record_of(plan.config, "hearsay simulate", (), 0, world=plan.world)
-    run = write_run(store, record, simulated)
+    run = store_run(store, simulated)
     verdict = combine(v for name, v in verdicts.items() if name not in FROM_TRACES)
     for named in (None, plan.config.workload):
         options = FileOptions(asked=CheckOptions(workload=named))
@@ -217,5 +214,5 @@ def test_that_run_passes_without_the_bug_and_files_get_the_same_verdicts(
     assert simulated is not None
     correct = simulate(simulated.plan, CORRECT)
     assert not found_by_workload(correct), f"{workload} also blames correct nodes"
-    assert isinstance(judged_alike(RunStore(tmp_path), simulated), Invalid)
-    assert not isinstance(judged_alike(RunStore(tmp_path), correct), Invalid)
+    assert isinstance(judged_alike(tmp_path, simulated), Invalid)
+    assert not isinstance(judged_alike(tmp_path, correct), Invalid)

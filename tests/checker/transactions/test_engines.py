@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import random
-import subprocess
-import sys
 
 import numpy as np
 import pytest
@@ -18,6 +16,7 @@ from hearsay.checker.transactions.polygraph.decide import DEMANDS
 from hearsay.checker.transactions.polygraph.part import part_of
 from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.executors import Database, ReadCommitted, Shape, Stale, run
+from tests.processes import python
 
 
 @pytest.mark.parametrize("lists", [True, False])
@@ -49,7 +48,7 @@ def test_a_small_history_is_judged_without_loading_the_compiler() -> None:
         "check(parse_history('0: append x 1 [0, 1]\\n1: read x -> [1] [2, 3]'))\n"
         "assert not {'numba', 'scipy', 'networkx'} & set(sys.modules)\n"
     )
-    subprocess.run([sys.executable, "-c", program], check=True)
+    python("-c", program)
 
 
 def test_a_part_of_a_history_needs_no_kernels_of_its_own() -> None:

@@ -14,23 +14,17 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.run.index import search_runs
-from tests.harness.cli.hearsay import ROOT, command, hearsay
-from tests.harness.cli.running.test_campaign import check_complete, started, when, written
+from tests.harness.cli.hearsay import ROOT, hearsay
+from tests.harness.cli.running.test_campaign import (
+    SIMULATED,
+    check_complete,
+    started,
+    when,
+    written,
+)
 
 pytestmark = pytest.mark.live
 
-TEXT = """\
-[budget]
-shrink_seconds = 1
-
-[[matrix]]
-world = "simulated"
-workloads = ["register"]
-bugs = ["none", "forgets-vote"]
-faults = ["kill"]
-time = [10]
-seeds = "0..2"
-"""
 LIVE = """\
 canary = "none"
 keep = "all"
@@ -97,7 +91,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 def test_a_worker_killed_in_the_middle_loses_nothing_and_nothing_counts_twice(
     tmp_path: Path, cluster: Cluster
 ) -> None:
-    file = written(tmp_path, TEXT)
+    file = written(tmp_path, SIMULATED)
     process = started(
         "campaign", file, "--scheduler", cluster.address, "--store", tmp_path / "runs"
     )
@@ -121,7 +115,7 @@ def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) ->
 
 
 def test_a_cluster_is_started_here_if_asked_for(tmp_path: Path) -> None:
-    file = written(tmp_path, TEXT.replace("0..2", "0").replace("[10]", "[5]"))
+    file = written(tmp_path, SIMULATED.replace("0..2", "0").replace("[10]", "[5]"))
     done = hearsay("campaign", file, "--dask", "--jobs", "1", "--store", tmp_path / "runs")
     assert done.returncode in {1, 3}, done
     (summary,) = (tmp_path / "runs" / "campaigns" / "small").glob("*/summary.json")
@@ -130,8 +124,8 @@ def test_a_cluster_is_started_here_if_asked_for(tmp_path: Path) -> None:
 
 @pytest.mark.deep
 def test_a_scheduler_that_is_not_there_is_the_environments_fault(tmp_path: Path) -> None:
-    file = written(tmp_path, TEXT)
+    file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--scheduler", "tcp://127.0.0.1:1", "--store", tmp_path / "runs")
-    done = subprocess.run(command(*arguments), capture_output=True, text=True, check=False)
+    done = hearsay(*arguments)
     assert done.returncode == 4, done
     assert "cannot use the Dask scheduler at tcp://127.0.0.1:1: " in done.stderr

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import os
-import subprocess
 from pathlib import Path
 from typing import Any, get_args
 
@@ -14,8 +12,9 @@ from typer.main import get_command
 from hearsay.harness.cli.main import app
 from hearsay.harness.run.options import RunOptions
 from tests.checker.verdicts import valid
-from tests.harness.cli.hearsay import TIMEOUT_S, command
+from tests.harness.cli.hearsay import command
 from tests.harness.run.test_index import stored
+from tests.processes import python
 from tests.sampling import deep_after
 
 
@@ -43,16 +42,7 @@ def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -
         "COMP_WORDS": typed,
         "COMP_CWORD": str(typed.count(" ")),
     }
-    done = subprocess.run(
-        command(),
-        cwd=tmp_path,
-        env={**os.environ, **asked},
-        capture_output=True,
-        text=True,
-        timeout=TIMEOUT_S,
-        check=True,
-    )
-    assert done.stdout.split() == completed
+    assert python(*command()[1:], cwd=tmp_path, **asked).split() == completed
 
 
 TEXTS = (str, str | None, list[str] | None)

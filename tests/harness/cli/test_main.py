@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from tests.harness.cli.hearsay import ROOT, TIMEOUT_S, command, hearsay, hearsay_here
+from tests.harness.cli.hearsay import ROOT, command, hearsay, hearsay_here
+from tests.processes import python
 
 ENDINGS = {
     "ValueError('two\\nlines')": 4,
@@ -58,15 +58,7 @@ for number, text in enumerate({list(ENDINGS)!r}):
     codes[text] = os.waitstatus_to_exitcode(os.wait()[1])
 print(json.dumps(codes))
 """
-    done = subprocess.run(
-        [sys.executable, "-c", script],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        check=True,
-        timeout=TIMEOUT_S,
-    )
-    codes: dict[str, int] = json.loads(done.stdout)
+    codes: dict[str, int] = json.loads(python("-c", script))
     return {
         text: (code, (folder / str(number)).read_text())
         for number, (text, code) in enumerate(codes.items())
@@ -120,12 +112,4 @@ def test_threads_that_a_users_code_leaves_do_not_keep_the_process(tmp_path: Path
 
 
 def test_the_package_runs_as_a_module() -> None:
-    done = subprocess.run(
-        [sys.executable, "-m", "hearsay", "--version"],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        check=True,
-        timeout=TIMEOUT_S,
-    )
-    assert done.stdout == hearsay_here("--version").stdout
+    assert python("-m", "hearsay", "--version") == hearsay_here("--version").stdout

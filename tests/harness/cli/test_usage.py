@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import json
-import os
 import socket
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from hearsay.nemesis.kinds import KINDS
 from hearsay.workloads.catalogue import WORKLOADS
-from tests.harness.cli.hearsay import ROOT, hearsay, hearsay_here
+from tests.harness.cli.hearsay import hearsay, hearsay_here
+from tests.processes import python
 
 
 @pytest.mark.parametrize(
@@ -99,18 +97,11 @@ def test_help_imports_nothing_heavy() -> None:
         "try: app()\n"
         "except SystemExit: pass\n"
         "heavy = {'numpy', 'grpc', 'numba', 'rich.console', 'jinja2', 'networkx', 'pydantic'}\n"
-        "print(sorted(heavy & set(sys.modules)), file=sys.stderr)\n"
+        "print(sorted(heavy & set(sys.modules)))\n"
     )
-    done = subprocess.run(
-        [sys.executable, "-c", watch],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        check=True,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
-    )
-    assert "Run a live cluster" in done.stdout
-    assert done.stderr.strip() == "[]"
+    said = python("-c", watch)
+    assert "Run a live cluster" in said
+    assert said.splitlines()[-1] == "[]"
 
 
 def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path) -> None:

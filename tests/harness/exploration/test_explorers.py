@@ -25,11 +25,9 @@ from hearsay.harness.exploration.explorers import (
     explorer_of,
 )
 from hearsay.harness.exploration.swarm import draw_plan
-from hearsay.harness.run.provenance import record_of
-from hearsay.harness.run.store import RunStore
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, Simulated, read_plan, simulate
 from tests.harness.determinism import lines
+from tests.harness.stored import store_run
 from tests.sampling import deep_after
 
 FRESH = partial(draw_plan, given={"workload": "register", "time_s": 5.0, "rate_hz": 50.0})
@@ -115,8 +113,7 @@ def test_correct_nodes_bear_what_is_chosen_and_a_stored_run_can_be_run_again(
         assert not isinstance(simulated.verdict(Budget()), Invalid), trial
         last = simulated
     assert last is not None
-    record = record_of(last.plan.config, "hearsay simulate", (), 0, world=last.plan.world)
-    stored = read_plan(write_run(RunStore(tmp_path), record, last))
+    stored = read_plan(store_run(tmp_path, last))
     assert stored == last.plan
     assert list(lines(simulate(stored))) == list(lines(last))
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import select
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -18,6 +16,7 @@ from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay, hearsay_here
+from tests.processes import wait_until_dead
 
 pytestmark = pytest.mark.live
 
@@ -34,17 +33,6 @@ def processes_of(run: Path) -> list[int]:
             if f"--data\0{run}".encode() in arguments:
                 found.append(int(entry.name))
     return found
-
-
-def wait_until_dead(pids: list[int]) -> None:
-    for pid in pids:
-        try:
-            descriptor = os.pidfd_open(pid)
-        except ProcessLookupError:
-            continue
-        readable, _, _ = select.select([descriptor], [], [], TIMEOUT_S)
-        os.close(descriptor)
-        assert readable, f"process {pid} lives on"
 
 
 def lines_until(campaign: subprocess.Popen[str], text: str) -> Iterator[str]:
@@ -153,7 +141,7 @@ def test_killing_the_harness_leaves_no_process_and_a_history_that_can_be_checked
         assert len(nodes) >= 2
         campaign.kill()
         campaign.wait(TIMEOUT_S)
-    wait_until_dead(nodes)
+    wait_until_dead(*nodes)
     assert processes_of(run.path) == []
     for recorded in (run.journal, run.path):
         judged = hearsay_here("check", recorded, "--store", tmp_path)

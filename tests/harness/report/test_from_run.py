@@ -12,11 +12,10 @@ from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.judging.analysis import Analysis, analyze
 from hearsay.harness.report import from_run
 from hearsay.harness.report.from_run import CAPTURED, communication, store_verdict
-from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import simulate
 from tests.harness.cli.hearsay import hearsay_here
+from tests.harness.stored import store_run
 
 PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
 
@@ -24,8 +23,7 @@ PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
 @pytest.fixture(scope="module")
 def stored(tmp_path_factory: pytest.TempPathFactory) -> tuple[RunStore, RunDirectory, Analysis]:
     store = RunStore(tmp_path_factory.mktemp("runs"))
-    record = record_of(PLAN.config, "hearsay simulate", (), 0, world=PLAN.world)
-    run = write_run(store, record, simulate(PLAN))
+    run = store_run(store.root, simulate(PLAN))
     return store, run, analyze(run, Budget())
 
 

@@ -13,10 +13,10 @@ from msgspec.structs import replace
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Verdict
 from hearsay.harness.run.index import FILE_NAME, RunFilter, RunIndex, RunSummary, search_runs
 from hearsay.harness.run.options import RunOptions
-from hearsay.harness.run.record import RunRecord
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.run.verdict_file import write_verdicts
 from tests.checker.verdicts import valid
+from tests.harness.run.test_store import record
 
 INVALID = Invalid(
     (Anomaly(kind="lost update", source="s", evidence=(1,), explanation="n1 forgot 7"),)
@@ -26,18 +26,9 @@ INVALID = Invalid(
 def stored(
     root: Path, config: RunOptions, verdict: Verdict | None, started: str = "2026-01-02T03:04:05Z"
 ) -> RunDirectory:
-    record = RunRecord(
-        config=config,
-        command=config.command(),
-        arguments=("run",),
-        started=started,
-        versions={},
-        commit=None,
-        clock_origin_ns=0,
-        campaign="nightly/1" if config.seed == 3 else "",
-    )
-    store = RunStore(root)
-    run = store.create(record)
+    campaign = "nightly/1" if config.seed == 3 else ""
+    told = replace(record(), config=config, command=config.command(), started=started)
+    run = RunStore(root).create(replace(told, campaign=campaign))
     if verdict is not None:
         judge(root, run, verdict)
     return run

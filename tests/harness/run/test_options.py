@@ -15,12 +15,13 @@ from hearsay.harness.cli.main import app
 from hearsay.harness.driver.planning import live_options
 from hearsay.harness.errors import BadInput
 from hearsay.harness.run.options import OPTIONS, RunOptions
-from hearsay.harness.run.record import RunRecord, as_of
+from hearsay.harness.run.record import as_of
 from hearsay.harness.run.resolve import check_options, clients_of, read_options, workload_of
 from hearsay.harness.run.store import RunDirectory
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.peers import PEERS
+from tests.harness.run.test_store import record
 
 EVERY = RunOptions(
     workload="append",
@@ -151,20 +152,11 @@ def test_options_that_cannot_be_are_refused_by_name(config: RunOptions, problem:
 
 
 def test_clients_of_a_run_from_before_there_were_options_repeat_requests(tmp_path: Path) -> None:
-    record = RunRecord(
-        schema_version=1,
-        config=RunOptions(seed=1),
-        command="",
-        arguments=(),
-        started="",
-        versions={},
-        commit=None,
-        clock_origin_ns=0,
-    )
+    old = msgspec.structs.replace(record(), schema_version=1)
     run = RunDirectory(tmp_path)
-    run.record.write_bytes(msgspec.json.encode(record))
+    run.record.write_bytes(msgspec.json.encode(old))
     assert run.read_record().config.options == {"retries": "exactly-once"}
-    run.record.write_bytes(msgspec.json.encode(msgspec.structs.replace(record, schema_version=2)))
+    run.record.write_bytes(msgspec.json.encode(msgspec.structs.replace(old, schema_version=2)))
     assert run.read_record().config.options == {}
     chosen = RunOptions(seed=1, options={"retries": "none"})
     assert as_of(1, chosen) == chosen

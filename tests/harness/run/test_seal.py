@@ -11,10 +11,9 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Valid
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.judging.analysis import analyze
-from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import simulate
+from tests.harness.stored import store_run
 
 GIVEN = {"workload": "register", "faults": (), "time_s": 5.0, "nodes": 3}
 
@@ -22,8 +21,7 @@ GIVEN = {"workload": "register", "faults": (), "time_s": 5.0, "nodes": 3}
 @pytest.fixture(scope="module")
 def whole(tmp_path_factory: pytest.TempPathFactory) -> RunDirectory:
     simulated = simulate(draw_plan(3, GIVEN))
-    record = record_of(simulated.plan.config, "again", (), 0, world=simulated.plan.world)
-    return write_run(RunStore(tmp_path_factory.mktemp("runs")), record, simulated)
+    return store_run(tmp_path_factory.mktemp("runs"), simulated)
 
 
 def without_end(lines: list[str]) -> list[str]:

@@ -13,8 +13,6 @@ from hearsay.harness.cli.running.zoo import SHRUNK
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.errors import BadInput
 from hearsay.harness.run.options import RunOptions
-from hearsay.harness.run.provenance import record_of
-from hearsay.harness.run.store import RunStore
 from hearsay.harness.shrinking.regression import (
     encode,
     pytest_file,
@@ -43,7 +41,6 @@ from hearsay.harness.shrinking.simpler_plans import (
     with_faults,
     with_nodes,
 )
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import Plan, Simulated, read_plan, simulate
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import Invoked
@@ -57,6 +54,7 @@ from hearsay.system_under_test.conditions import Meddled, Meddling, Slow
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.names import MS, SECOND, NodeId
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
+from tests.harness.stored import store_run
 
 
 @cache
@@ -161,15 +159,13 @@ def test_a_search_that_is_cut_short_keeps_the_best_so_far() -> None:
 
 def test_a_shrunk_run_is_stored_and_read_again(tmp_path: Path) -> None:
     best = shrunk().best
-    record = record_of(best.config, "again", (), 0, world=best.world, script=best.script)
-    run = write_run(RunStore(tmp_path), record, simulate(best))
+    run = store_run(tmp_path, simulate(best))
     assert read_plan(run) == best
 
 
 def test_a_record_of_before_there_were_scripts_is_still_read(tmp_path: Path) -> None:
     plan = planted().plan
-    record = record_of(plan.config, "again", (), 0, world=plan.world)
-    run = write_run(RunStore(tmp_path), record, planted())
+    run = store_run(tmp_path, planted())
     text = run.record.read_bytes()
     assert b'"script": null' in text
     run.record.write_bytes(text.replace(b',\n  "script": null', b""))

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -16,17 +13,16 @@ from hearsay.harness.errors import BadInput
 from hearsay.harness.exploration.swarm import CALLS_WANTED, draw_plan
 from hearsay.harness.judging.analysis import analyze
 from hearsay.harness.run.provenance import record_of
-from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.simulated.files import write_run
-from hearsay.harness.simulated.run import Simulated, read_plan, simulate
+from hearsay.harness.run.store import RunStore
+from hearsay.harness.simulated.run import read_plan, simulate
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.kinds import KINDS
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from tests.harness.determinism import PLANTED, lines
-
-ROOT = Path(__file__).parents[3]
+from tests.harness.stored import store_run
+from tests.processes import python
 
 
 class NobodyLeads(Rules):
@@ -38,35 +34,17 @@ class NobodyLeads(Rules):
 NOBODY_LEADS = Mutant(name="nobody-leads", summary="", breaks=(), rules=NobodyLeads)
 
 
-def stored(simulated: Simulated, store: Path) -> RunDirectory:
-    plan = simulated.plan
-    record = record_of(plan.config, "hearsay simulate", (), 0, world=plan.world)
-    return write_run(RunStore(store), record, simulated)
-
-
-def digests(hash_seed: int) -> dict[str, str]:
-    """Return the digests of the same runs in a new process, by what is planted in them."""
-    done = subprocess.run(
-        (sys.executable, "-m", "tests.harness.determinism"),
-        cwd=ROOT,
-        env={**os.environ, "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    said: dict[str, str] = json.loads(done.stdout)
-    return said
-
-
 def test_journals_and_traces_are_the_same_in_every_process_unless_something_is_planted() -> None:
-    first, second = digests(1), digests(2)
+    first, second = (
+        json.loads(python("-m", "tests.harness.determinism", PYTHONHASHSEED=seed)) for seed in "12"
+    )
     assert [name for name in PLANTED if first[name] == second[name]] == ["nothing"]
 
 
 def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path) -> None:
     plan = draw_plan(3, {"time_s": 5.0, "rate_hz": 30.0})
     simulated = simulate(plan)
-    run = stored(simulated, tmp_path)
+    run = store_run(tmp_path, simulated)
     assert read_plan(run) == plan
     assert list(lines(simulate(read_plan(run)))) == list(lines(simulated))
     assert analyze(run, Budget()).verdicts == simulated.verdicts(Budget())

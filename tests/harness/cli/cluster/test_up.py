@@ -23,6 +23,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
 from hearsay.system_under_test.names import NodeId
 from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay, hearsay_here
+from tests.processes import wait_until_dead
 
 STOP_TIMEOUT_S = 20
 
@@ -98,16 +99,6 @@ def test_a_cluster_with_tls_is_used_looked_at_and_stopped(tmp_path: Path) -> Non
 def node_name(pid: int) -> str | None:
     arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
     return arguments[arguments.index("--node") + 1] if "--node" in arguments else None
-
-
-def wait_until_dead(pid: int) -> None:
-    try:
-        descriptor = os.pidfd_open(pid)
-    except ProcessLookupError:
-        return
-    readable, _, _ = select.select([descriptor], [], [], TIMEOUT_S)
-    os.close(descriptor)
-    assert readable
 
 
 @pytest.mark.live

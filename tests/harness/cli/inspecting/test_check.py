@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -23,7 +21,8 @@ from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
-from tests.harness.cli.hearsay import ROOT, hearsay_here
+from tests.harness.cli.hearsay import hearsay_here
+from tests.processes import python
 
 
 def journal(path: Path, *calls: tuple[int, Read | Write, Outcome]) -> Path:
@@ -271,10 +270,7 @@ def test_a_small_file_is_judged_without_what_takes_long_to_import(
         f"code = check_file(Path({str(path)!r}), options, Budget(), as_json=True)\n"
         f"print(code, [name for name in {without} if name in sys.modules])\n"
     )
-    done = subprocess.run(
-        [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False
-    )
-    assert done.stdout.splitlines()[-1:] == ["1 []"], done
+    assert python("-c", program).splitlines()[-1] == "1 []"
 
 
 @pytest.mark.parametrize("command", [check_target, explain_target])

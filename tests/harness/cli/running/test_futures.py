@@ -14,9 +14,9 @@ from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import RunDirectory, RunStore
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import simulate
 from tests.harness.cli.hearsay import hearsay_here
+from tests.harness.stored import store_run
 
 BAD_SEED = 1
 """The leader of this future commits without a majority, and is then cut off."""
@@ -26,8 +26,7 @@ def stored(store: Path) -> RunDirectory:
     """Store a run of nodes with a bug that did not show."""
     given = {"workload": "register", "nodes": 3, "faults": ("partition", "kill"), "time_s": 5.0}
     plan = draw_plan(2, {**given, "rate_hz": 50.0, "bug": "minority-commit"})
-    record = record_of(plan.config, "hearsay simulate", (), 0, world=plan.world)
-    return write_run(RunStore(store), record, simulate(plan))
+    return store_run(store, simulate(plan))
 
 
 def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> None:

@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.run.provenance import record_of
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.shrinking.regression import read_regression
-from hearsay.harness.simulated.files import write_run
 from hearsay.harness.simulated.run import simulate
-from tests.harness.cli.hearsay import ROOT, hearsay_here
+from tests.harness.cli.hearsay import hearsay_here
+from tests.harness.stored import store_run
+from tests.processes import python
 
 PLAIN = {"workload": "register", "nodes": 3, "faults": (), "time_s": 5.0, "reads": "linearizable"}
 
 
 def stored(store: Path, bug: str | None) -> RunDirectory:
-    plan = draw_plan(1, {**PLAIN, "bug": bug})
-    record = record_of(plan.config, "hearsay simulate", (), 0, world=plan.world)
-    return write_run(RunStore(store), record, simulate(plan))
+    return store_run(store, simulate(draw_plan(1, {**PLAIN, "bug": bug})))
 
 
 def test_a_failing_run_becomes_a_small_one_with_a_test_that_passes(tmp_path: Path) -> None:
@@ -33,15 +30,7 @@ def test_a_failing_run_becomes_a_small_one_with_a_test_that_passes(tmp_path: Pat
     for line in regression.story:
         assert f"  {line}\n" in done.stdout
     assert run.report.exists()
-    tested = subprocess.run(
-        (sys.executable, "-m", "pytest", "-q", "-n", "0", str(run.regression_test)),
-        cwd=ROOT,
-        env={"PYTHONPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "1 passed" in tested.stdout, tested.stdout
+    assert "1 passed" in python("-m", "pytest", "-q", run.regression_test)
     again = hearsay_here("replay", run.path, "--store", tmp_path)
     assert "The journal is identical" in again.stdout, again
 

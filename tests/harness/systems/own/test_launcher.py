@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import random
-import select
 import signal
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from tests.harness.cli.hearsay import ROOT
+from tests.processes import wait_until_dead
 
 pytestmark = pytest.mark.live
 
@@ -151,16 +151,6 @@ asyncio.run(main())
         mark = f"mark-of-{tmp_path}"
         found = list(survivors(mark))
         assert len(found) == 3
-        ends = [os.pidfd_open(pid) for pid in found]
         process.send_signal(signal.SIGKILL)
-    for end in ends:
-        wait_for(end)
+    wait_until_dead(*found)
     assert list(survivors(mark)) == []
-
-
-def wait_for(end: int) -> None:
-    """Wait until the process with this pidfd has ended."""
-    poll = select.poll()
-    poll.register(end, select.POLLIN)
-    assert poll.poll(60_000), "it survived"
-    os.close(end)

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 from typing import get_args
 
 import pytest
@@ -37,6 +34,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Txn,
     Value,
 )
+from tests.processes import python
 from tests.system_under_test.gossip_raft.core.commands import KINDS, commands, txns
 
 KEYS = ("a", "b", "c", "q", "s", "n")
@@ -178,15 +176,5 @@ print([results_digest(answer.results) for answer in answers])
 
 
 def test_state_and_digests_do_not_depend_on_the_hash_seed() -> None:
-    def output(seed: str) -> str:
-        environment = {**os.environ, "PYTHONHASHSEED": seed}
-        done = subprocess.run(
-            [sys.executable, "-c", _SCRIPT],
-            env=environment,
-            capture_output=True,
-            text=True,
-            check=True,
-        )
-        return done.stdout
-
-    assert output("1") == output("2") != ""
+    first, second = (python("-c", _SCRIPT, PYTHONHASHSEED=seed) for seed in "12")
+    assert first == second != ""

@@ -9,6 +9,12 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from types import MappingProxyType
 
+import msgspec
+
+from hearsay.checker.base import Budget
+from hearsay.checker.raft.invariants import check_traces
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     CallRefused,
@@ -117,6 +123,15 @@ class LiveCluster:
             if claims:
                 return max(claims)[1]
         raise AssertionError("leaders come and go")
+
+    def trace(self, node: str) -> list[NodeEvent]:
+        lines = (self.directory / node / "trace.jsonl").read_bytes()
+        return msgspec.json.Decoder(NodeEvent).decode_lines(lines)
+
+    def judge(self, *more: str) -> Verdict:
+        """Check the traces of all nodes, and of ``more``."""
+        traces = {node: self.trace(node) for node in (*self.addresses, *more)}
+        return check_traces(traces, budget=Budget())
 
     def configuration(self, gateway: str) -> Path:
         file = self.directory / "cluster-configuration.json"

@@ -29,15 +29,9 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connection
 from hearsay.system_under_test.machine import SlowToSync
 from hearsay.system_under_test.names import Nanos, NodeId
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
+from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 pytestmark = pytest.mark.live
-
-
-def trace(cluster: LiveCluster, node: str) -> list[NodeEvent]:
-    lines = (cluster.directory / node / "trace.jsonl").read_bytes().splitlines()
-    decoder = msgspec.json.Decoder(NodeEvent)
-    return [decoder.decode(line) for line in lines]
 
 
 def state(pid: int) -> str:
@@ -67,10 +61,10 @@ async def test_a_cluster_keeps_what_it_acknowledged_when_its_leader_is_killed(
         assert await killed.start() == started
         assert await cluster.read("x", contact=first) == (2,)
         assert cluster.deaths.empty()
-    booted = [event for event in trace(cluster, first) if isinstance(event, Booted)]
+    booted = [event for event in cluster.trace(first) if isinstance(event, Booted)]
     assert [event.incarnation for event in booted] == [1, 2]
     for node in cluster.addresses:
-        last = trace(cluster, node)[-1]
+        last = cluster.trace(node)[-1]
         assert isinstance(last, Stopped)
         assert last.reason == "shut down"
 

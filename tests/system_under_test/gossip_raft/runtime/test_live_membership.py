@@ -9,13 +9,10 @@ from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 
-import msgspec
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Valid, Verdict
-from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
+from hearsay.checker.verdict import Valid
+from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AddServer,
@@ -112,17 +109,6 @@ async def progress(writers: Iterable[Writer]) -> None:
             await writer.progress.wait()
 
 
-def judge(directory: Path, nodes: Iterable[str]) -> Verdict:
-    traces = {node: trace(directory, node) for node in nodes}
-    return check_traces(traces, budget=Budget())
-
-
-def trace(directory: Path, node: str) -> list[NodeEvent]:
-    decoder = msgspec.json.Decoder(NodeEvent)
-    lines = (directory / node / "trace.jsonl").read_bytes().splitlines()
-    return [decoder.decode(line) for line in lines]
-
-
 @pytest.mark.parametrize(
     "tls",
     [pytest.param(False, marks=pytest.mark.deep, id="in the clear"), pytest.param(True, id="TLS")],
@@ -172,7 +158,7 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path, tls: bo
         assert isinstance(ending, CallAnswered)
         await client.close()
         assert cluster.deaths.empty()
-    verdict = judge(tmp_path, [*cluster.addresses, N3])
+    verdict = cluster.judge(N3)
     assert isinstance(verdict, Valid), verdict
 
 
@@ -185,7 +171,7 @@ async def test_a_leader_that_is_shut_down_hands_over_first(tmp_path: Path) -> No
             second, after = await admin.leader()
         assert second != first
         assert after.term == before.term + 1
-    events = trace(tmp_path, second)
+    events = cluster.trace(second)
     roles = [(event.role, event.term) for event in events if isinstance(event, RoleChanged)]
     # The new leader campaigned because it was asked to, not because it missed a leader.
     assert ("candidate", after.term) in roles

@@ -6,13 +6,10 @@ import asyncio
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import msgspec
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Valid
-from hearsay.histories.cluster.trace import NodeEvent, SnapshotInstalled
+from hearsay.histories.cluster.trace import SnapshotInstalled
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallRefused,
     Execute,
@@ -54,17 +51,6 @@ def is_recovered(statuses: dict[NodeId, Status]) -> bool:
     return N2 in statuses and not record_of(N2, statuses).recovering
 
 
-def traces(cluster: LiveCluster) -> dict[str, list[NodeEvent]]:
-    decoder = msgspec.json.Decoder(NodeEvent)
-    return {
-        node: [
-            decoder.decode(line)
-            for line in (cluster.directory / node / "trace.jsonl").read_bytes().splitlines()
-        ]
-        for node in cluster.addresses
-    }
-
-
 def lose_disk(directory: Path) -> None:
     for path in directory.iterdir():
         if path.name not in {"trace.jsonl", "server.log"}:
@@ -83,9 +69,8 @@ async def test_a_killed_follower_catches_up_by_a_snapshot_while_writes_go_on(
             group.create_task(write(cluster, 71, 90))
         await until(cluster, converged)
         assert await cluster.read("list") == (tuple(range(1, 91)),)
-    events = traces(cluster)
-    assert any(isinstance(event, SnapshotInstalled) for event in events["n2"])
-    assert isinstance(check_traces(events, budget=Budget()), Valid)
+    assert any(isinstance(event, SnapshotInstalled) for event in cluster.trace(N2))
+    assert isinstance(cluster.judge(), Valid)
     for node in cluster.addresses:
         assert len(list((tmp_path / node).glob("snapshot-*"))) == 1
 
@@ -104,7 +89,7 @@ async def test_a_node_without_its_disk_rejoins_and_counts_again(tmp_path: Path) 
         await cluster.processes.nodes[NodeId("n1")].start()
         await until(cluster, converged)
         assert await cluster.read("list") == (tuple(range(1, 46)),)
-    assert isinstance(check_traces(traces(cluster), budget=Budget()), Valid)
+    assert isinstance(cluster.judge(), Valid)
 
 
 async def test_a_damaged_log_is_refused_by_name_and_rebuilt_on_demand(tmp_path: Path) -> None:
@@ -121,7 +106,7 @@ async def test_a_damaged_log_is_refused_by_name_and_rebuilt_on_demand(tmp_path: 
         await node.start(rebuild=True)
         await write(cluster, 41, 60)
         await until(cluster, lambda statuses: converged(statuses) and is_recovered(statuses))
-    assert isinstance(check_traces(traces(cluster), budget=Budget()), Valid)
+    assert isinstance(cluster.judge(), Valid)
 
 
 @pytest.fixture

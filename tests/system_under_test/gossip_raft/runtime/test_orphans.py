@@ -1,13 +1,13 @@
 from __future__ import annotations
 
-import os
-import select
 import signal
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from tests.processes import wait_until_dead
 
 pytestmark = pytest.mark.live
 
@@ -38,14 +38,10 @@ def test_nobody_outlives_the_process_that_started_the_cluster(tmp_path: Path) ->
         [sys.executable, "-c", PARENT, str(tmp_path)], stdout=subprocess.PIPE, text=True
     ) as parent:
         assert parent.stdout is not None
-        descriptors = [os.pidfd_open(int(pid)) for pid in parent.stdout.readline().split()]
-        assert len(descriptors) == 4
+        pids = [int(pid) for pid in parent.stdout.readline().split()]
+        assert len(pids) == 4
         parent.send_signal(signal.SIGKILL)
-        for descriptor in descriptors:
-            # A pidfd is readable when its process has ended.
-            readable, _, _ = select.select([descriptor], [], [], 10)
-            os.close(descriptor)
-            assert readable
+        wait_until_dead(*pids)
 
 
 def test_a_node_whose_parent_is_gone_does_not_start(tmp_path: Path) -> None:

@@ -23,17 +23,8 @@ from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from prometheus_client.parser import text_string_to_metric_families
 
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
-from hearsay.system_under_test.gossip_raft.core.messages import (
-    Digest,
-    Heartbeat,
-    Message,
-)
-from hearsay.system_under_test.gossip_raft.core.types import (
-    ClientId,
-    Put,
-    RequestId,
-    Term,
-)
+from hearsay.system_under_test.gossip_raft.core.messages import Digest, Heartbeat, Message
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.errors import PortInUse
 from hearsay.system_under_test.gossip_raft.runtime.monitoring.metrics_page import MetricsPage
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
@@ -41,6 +32,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import Peer
 from hearsay.system_under_test.names import NodeId
+from tests.processes import python
 from tests.system_under_test.gossip_raft.records import record
 from tests.system_under_test.gossip_raft.runtime.in_process import NodeInProcess, node_in_process
 
@@ -250,5 +242,4 @@ def test_a_node_without_metrics_imports_nothing_for_them_or_for_certificates() -
         " 'cryptography'}\n"
         "print(sorted(heavy & set(sys.modules)))\n"
     )
-    done = subprocess.run([sys.executable, "-c", watch], capture_output=True, text=True, check=True)
-    assert done.stdout.strip() == "[]"
+    assert python("-c", watch).strip() == "[]"
