@@ -176,8 +176,9 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     assert (suite.path / "kept" / "latest-failed" / "run.json").is_file()
 
 
-def test_histories_are_checked(suite: pytest.Pytester) -> None:
+def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pytester) -> None:
     suite.makepyfile("""
+        import pytest
         from hearsay.histories.call import Ok, Read, Write
         from hearsay.histories.op import Op
 
@@ -199,18 +200,6 @@ def test_histories_are_checked(suite: pytest.Pytester) -> None:
 
         def test_empty(hearsay_check):
             hearsay_check([])
-    """)
-    done = suite.runpytest_subprocess()
-    done.assert_outcomes(passed=1, failed=2)
-    done.stdout.fnmatch_lines(
-        ["*NotValid: Invalid: * · not linearizable*", "*NotValid: Inconclusive: *"]
-    )
-    assert "op 1: process 0: read register -> 2" in done.stdout.str()
-
-
-def test_a_wrong_option_is_named(suite: pytest.Pytester) -> None:
-    suite.makepyfile("""
-        import pytest
 
         @pytest.mark.hearsay(colour="red")
         def test_option(hearsay_simulated):
@@ -230,9 +219,13 @@ def test_a_wrong_option_is_named(suite: pytest.Pytester) -> None:
             hearsay_live()
     """)
     done = suite.runpytest_subprocess()
-    done.assert_outcomes(failed=4, errors=1)
+    done.assert_outcomes(passed=1, failed=6, errors=1)
+    done.stdout.fnmatch_lines(
+        ["*NotValid: Invalid: * · not linearizable*", "*NotValid: Inconclusive: *"]
+    )
     said = done.stdout.str()
     for problem in (
+        "op 1: process 0: read register -> 2",
         "option 'colour' is not one of ",
         "--faults",
         "is not a hearsay.System",

@@ -115,7 +115,9 @@ def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) ->
 
 
 def test_a_cluster_is_started_here_if_asked_for(tmp_path: Path) -> None:
-    file = written(tmp_path, SIMULATED.replace("0..2", "0").replace("[10]", "[5]"))
+    file = written(
+        tmp_path, 'canary = "none"\n' + SIMULATED.replace("0..2", "0").replace("[10]", "[5]")
+    )
     done = hearsay("campaign", file, "--dask", "--jobs", "1", "--store", tmp_path / "runs")
     assert done.returncode in {1, 3}, done
     (summary,) = (tmp_path / "runs" / "campaigns" / "small").glob("*/summary.json")

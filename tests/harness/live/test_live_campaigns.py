@@ -20,6 +20,8 @@ from tests.processes import wait_until_dead
 
 pytestmark = pytest.mark.live
 
+ENDLESS = ("--time", "60", "--rate", "20", "--seed", "2")
+
 
 def processes_of(run: Path) -> list[int]:
     """Return all processes that were started for ``run``: its data directory is an argument."""
@@ -115,7 +117,7 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
 
 
 def test_ctrl_c_heals_stops_and_still_judges_what_was_recorded(tmp_path: Path) -> None:
-    with started(tmp_path, "--time", "60", "--seed", "2", "--faults", "partition") as campaign:
+    with started(tmp_path, *ENDLESS, "--faults", "partition") as campaign:
         seen = list(lines_until(campaign, "isolate"))
         campaign.send_signal(signal.SIGINT)
         assert campaign.stdout is not None
@@ -134,7 +136,7 @@ def test_ctrl_c_heals_stops_and_still_judges_what_was_recorded(tmp_path: Path) -
 def test_killing_the_harness_leaves_no_process_and_a_history_that_can_be_checked(
     tmp_path: Path,
 ) -> None:
-    with started(tmp_path, "--time", "60", "--seed", "2") as campaign:
+    with started(tmp_path, *ENDLESS) as campaign:
         list(lines_until(campaign, "(leader"))
         run = only_run(tmp_path)
         nodes = processes_of(run.path)

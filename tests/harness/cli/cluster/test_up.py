@@ -175,7 +175,7 @@ def test_tls_is_chosen_by_option_or_by_file_not_both(tmp_path: Path) -> None:
 
 def test_certificates_that_cannot_be_made_are_the_environments_fault(tmp_path: Path) -> None:
     (tmp_path / "certificates").write_text("in the way")
-    done = hearsay("cluster", "up", "--tls", "--gateway-port", "0", "--data", tmp_path)
+    done = hearsay_here("cluster", "up", "--tls", "--gateway-port", "0", "--data", tmp_path)
     assert done.returncode == 4
     assert "certificates" in done.stderr
     assert len(done.stderr.splitlines()) == 1
@@ -209,7 +209,7 @@ def test_lag_and_membership_are_told_by_the_longest_log() -> None:
 
 
 def test_a_cluster_that_lost_all_its_data_is_not_rebuilt_from_nothing(tmp_path: Path) -> None:
-    done = hearsay("cluster", "up", "--gateway-port", "0", "--data", tmp_path, "--rebuild")
+    done = hearsay_here("cluster", "up", "--gateway-port", "0", "--data", tmp_path, "--rebuild")
     assert done.returncode == 2, done
     assert "--rebuild needs the data of at least one node" in done.stderr
     assert "without --rebuild the command creates a new" in done.stderr

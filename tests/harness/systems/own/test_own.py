@@ -78,7 +78,7 @@ def test_the_lost_writes_of_the_worked_example_are_found_and_explained(tmp_path:
     run = ("run", "--system", STORE / "system.py", "--nodes", "1", *schedule_in(tmp_path, KILLS))
     # The seed determines the plan, but not what a buffer holds at the moment of the kill.
     runs = (
-        hearsay(*run, "--seed", str(seed), "--store", tmp_path / "runs")
+        hearsay_here(*run, "--seed", str(seed), "--store", tmp_path / "runs")
         for seed in range(2, 2 + RUNS_MAX)
     )
     done = next(run for run in runs if run.returncode != 0)
@@ -112,7 +112,7 @@ def test_the_mended_example_is_valid_and_what_a_dead_node_is_asked_has_failed(
 @pytest.mark.live
 def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Path) -> None:
     system = system_in(tmp_path, "import sys; sys.exit('no database today')")
-    done = hearsay(
+    done = hearsay_here(
         *("run", "--system", system, "--nodes", "2", "--faults", "none"),
         *("--store", tmp_path / "runs"),
     )

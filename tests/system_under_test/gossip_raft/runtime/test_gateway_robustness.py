@@ -12,6 +12,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+import pytest_asyncio
 
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Ending, Execute
 from hearsay.system_under_test.gossip_raft.core.log.raw_log import RETENTION
@@ -31,15 +32,13 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway import idempotency
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import BODY_BYTES_MAX
 from hearsay.system_under_test.gossip_raft.runtime.gateway.idempotency import IdempotentRequests
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
-from hearsay.system_under_test.processes.child import Death
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from tests.system_under_test.gossip_raft.runtime.gateway.test_gateway import unexpected
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
 NOW = datetime.fromtimestamp(Path(__file__).stat().st_mtime, UTC)
 A, B = Execute((Raw('{"a":1}'),)), Execute((Raw('{"b":1}'),))
-
-
-def unexpected(death: Death) -> None:
-    pytest.fail(str(death))
+Served = tuple[LiveCluster, httpx.AsyncClient]
 
 
 class FakeCluster:
@@ -155,38 +154,59 @@ async def written(cluster: LiveCluster, http: httpx.AsyncClient) -> list[object]
     raise AssertionError("the log stays empty")
 
 
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def lone(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Served]:
+    """Start one node and its gateway, for all tests that harm neither."""
+    path = tmp_path_factory.mktemp("lone")
+    async with live_cluster(path, size=1) as cluster, gateway_of(cluster, path) as (_, http):
+        yield cluster, http
+
+
 @pytest.mark.live
-async def test_a_body_that_is_too_large_is_refused_without_reading_it(tmp_path: Path) -> None:
-    async with (
-        live_cluster(tmp_path, size=1) as cluster,
-        gateway_of(cluster, tmp_path) as (_, http),
+@pytest.mark.asyncio(loop_scope="module")
+async def test_a_wrong_request_is_refused_and_a_large_one_is_not_even_read(lone: Served) -> None:
+    _, http = lone
+    for head, sent in (
+        (f"Content-Length: {10**15}", b""),
+        ("Transfer-Encoding: chunked", b"%x\r\n" % 10**9 + b" " * (BODY_BYTES_MAX + 1)),
     ):
-        url = http.base_url
-        for head, sent in (
-            (f"Content-Length: {10**15}", b""),
-            ("Transfer-Encoding: chunked", b"%x\r\n" % 10**9 + b" " * (BODY_BYTES_MAX + 1)),
-        ):
-            reader, writer = await asyncio.open_connection(url.host, url.port)
-            writer.write(
-                f"POST /put_all HTTP/1.1\r\nHost: localhost\r\n{head}\r\n\r\n".encode() + sent
-            )
-            async with asyncio.timeout(20):
-                assert b"413" in await reader.readline()
-            writer.close()
-        answer = await http.post("/put_all", content=b'[{"a": "\xff"}]')
+        reader, writer = await asyncio.open_connection(http.base_url.host, http.base_url.port)
+        writer.write(f"POST /put_all HTTP/1.1\r\nHost: localhost\r\n{head}\r\n\r\n".encode() + sent)
+        async with asyncio.timeout(20):
+            assert b"413" in await reader.readline()
+        writer.close()
+    assert (await http.post("/put_all", content=b"x" * (BODY_BYTES_MAX + 1))).status_code == 413
+    for body in (b'[{"a": "\xff"}]', b'{"a": 1}', b"[{]"):
+        answer = await http.post("/put_all", content=body)
         assert answer.status_code == 400
-        answer = await http.post("/put_all", json=[{"after": "all that"}])
-        assert answer.status_code == 200, answer.text
+    assert "not JSON" in answer.json()["error"]
+    assert (await http.post("/put_all", json=[])).json() == {"entries": 0}
+    assert (await http.get("/put_all")).status_code == 405
+    assert (await http.get("/elsewhere")).status_code == 404
+    answer = await http.post("/put_all", json=[{"after": "all that"}])
+    assert answer.status_code == 200, answer.text
 
 
 @pytest.mark.live
-async def test_what_other_clients_wrote_does_not_break_the_log(tmp_path: Path) -> None:
-    async with (
-        live_cluster(tmp_path, size=1) as cluster,
-        gateway_of(cluster, tmp_path) as (_, http),
-    ):
-        await cluster.write(Raw("no json"), Raw('{"a":1}'))
-        assert (await http.get("/log")).json() == ["no json", {"a": 1}]
+@pytest.mark.asyncio(loop_scope="module")
+async def test_what_other_clients_wrote_does_not_break_the_log(lone: Served) -> None:
+    cluster, http = lone
+    await cluster.write(Raw("no json"), Raw('{"a":1}'))
+    assert (await http.get("/log")).json()[-2:] == ["no json", {"a": 1}]
+
+
+@pytest.mark.live
+@pytest.mark.asyncio(loop_scope="module")
+async def test_a_gateway_that_cannot_start_says_why(lone: Served, tmp_path: Path) -> None:
+    cluster, http = lone
+    taken = http.base_url.netloc.decode()
+    file = cluster.configuration(taken)
+    second = GatewayProcess(file, tmp_path / "second.log", unexpected)
+    with pytest.raises(ProcessFailed, match=rf"exit code 4\n  gateway: .*{taken}"):
+        await second.start()
+    file.write_text('{"cluster": "test", "nodes": {"n0": {"address": "127.0.0.1:1"}}}')
+    with pytest.raises(ProcessFailed, match=r"exit code 2\n(.*\n)*.*: gateway: is missing"):
+        await second.start()
 
 
 @pytest.mark.live

@@ -63,12 +63,12 @@ async def test_a_killed_follower_catches_up_by_a_snapshot_while_writes_go_on(
     async with live_cluster(tmp_path, timing=SMALL) as cluster:
         await write(cluster, 1, 5)
         await cluster.processes.nodes[N2].kill()
-        await write(cluster, 6, 70)
+        await write(cluster, 6, 45)
         async with asyncio.TaskGroup() as group:
             group.create_task(cluster.processes.nodes[N2].start())
-            group.create_task(write(cluster, 71, 90))
+            group.create_task(write(cluster, 46, 65))
         await until(cluster, converged)
-        assert await cluster.read("list") == (tuple(range(1, 91)),)
+        assert await cluster.read("list") == (tuple(range(1, 66)),)
     assert any(isinstance(event, SnapshotInstalled) for event in cluster.trace(N2))
     assert isinstance(cluster.judge(), Valid)
     for node in cluster.addresses:

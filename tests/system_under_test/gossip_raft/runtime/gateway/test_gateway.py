@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import asyncio
 from pathlib import Path
 
 import httpx
@@ -22,14 +21,12 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, TooManyObjects
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import (
-    BODY_BYTES_MAX,
     GatewayService,
     RawObjects,
     parse_objects,
 )
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
-from hearsay.system_under_test.processes.errors import ProcessFailed
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 
@@ -132,60 +129,18 @@ async def test_put_all_answers_when_committed_whichever_node_leads(tmp_path: Pat
             roles = [status["role"] for status in statuses.values() if status is not None]
             assert roles.count("leader") == 1
 
-            for node in cluster.addresses:
-                if node != leader:
-                    await cluster.processes.nodes[NodeId(node)].kill()
+            others = [it for node, it in cluster.processes.nodes.items() if node != leader]
+            for process in others:
+                await process.pause()
+            answer = await http.post("/put_all", json=[{"it": "hangs"}], timeout=30)
+            assert answer.status_code == 504
+            assert "outcome unknown" in answer.json()["error"]
+
+            for process in others:
+                await process.kill()
             answer = await http.post("/put_all", json=[{}], timeout=30)
             assert answer.status_code == 503
             assert answer.headers["Retry-After"] == "1"
             assert (await http.get("/log")).status_code == 503
         assert await gateway.stop() == 0
         port.close()
-
-
-@pytest.mark.live
-async def test_a_write_that_hangs_is_answered_honestly(tmp_path: Path) -> None:
-    async with live_cluster(tmp_path) as cluster:
-        file = cluster.configuration("127.0.0.1:0")
-        gateway = GatewayProcess(file, tmp_path / "gateway.log", unexpected, timeout_s=3)
-        async with httpx.AsyncClient(
-            base_url=f"http://{await gateway.start()}", timeout=30
-        ) as http:
-            # All at once, so that every node is some session's first contact, and connected.
-            await asyncio.gather(*(http.post("/put_all", json=[{}]) for _ in cluster.addresses))
-            for process in cluster.processes.nodes.values():
-                await process.pause()
-            answer = await http.post("/put_all", json=[{"a": 1}])
-            assert answer.status_code == 504
-            assert "outcome unknown" in answer.json()["error"]
-        assert await gateway.stop() == 0
-
-
-@pytest.mark.live
-async def test_a_gateway_says_what_is_wrong_with_a_request_or_its_start(tmp_path: Path) -> None:
-    async with live_cluster(tmp_path, size=1) as cluster:
-        port = ReservedPort()
-        file = cluster.configuration(port.address)
-        gateway = GatewayProcess(file, tmp_path / "gateway.log", unexpected, timeout_s=3)
-        async with httpx.AsyncClient(base_url=f"http://{await gateway.start()}") as http:
-            answer = await http.post("/put_all", content=b"[{]")
-            assert answer.status_code == 400
-            assert "not JSON" in answer.json()["error"]
-            answer = await http.post("/put_all", json={"a": 1})
-            assert answer.status_code == 400
-            answer = await http.post("/put_all", content=b"x" * (BODY_BYTES_MAX + 1))
-            assert answer.status_code == 413
-            answer = await http.post("/put_all", json=[])
-            assert answer.json() == {"entries": 0}
-            assert (await http.get("/put_all")).status_code == 405
-            assert (await http.get("/elsewhere")).status_code == 404
-
-        second = GatewayProcess(file, tmp_path / "second.log", unexpected)
-        with pytest.raises(ProcessFailed, match=rf"exit code 4\n  gateway: .*{port.address}"):
-            await second.start()
-        assert await gateway.stop() == 0
-        port.close()
-
-        file.write_text('{"cluster": "test", "nodes": {"n0": {"address": "127.0.0.1:1"}}}')
-        with pytest.raises(ProcessFailed, match=r"exit code 2\n.*: gateway: is missing"):
-            await gateway.start()
