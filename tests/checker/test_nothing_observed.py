@@ -97,19 +97,12 @@ def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
         if answers(call, outcome) and not observes(call, outcome)
     ]
     assert len(exchanges) >= len(CALLS) - 2  # All but a compare-and-set and an acquired lock.
-    known = [each for each in exchanges if not is_foreign(CHECKERS[name], each)]
+    empty = judged(CHECKERS[name], [])
+    known = [each for each in exchanges if judged(CHECKERS[name], [each, each]) != empty]
     for blind in (*([exchange] for exchange in exchanges), known):
         assert not isinstance(judged(CHECKERS[name], blind), Valid), (
             f"{name} counts answers that tell nothing; ask observes (histories/call.py): {blind}"
         )
-
-
-def is_foreign(checker: Checker, exchange: tuple[Call, Outcome]) -> bool:
-    try:
-        checker.check(History(()), Budget())
-        return judged(checker, [exchange, exchange]) == judged(checker, [])
-    except ForeignCall:
-        return True
 
 
 @pytest.mark.parametrize("name", dict.fromkeys((*WORKLOADS, *PEERS)))

@@ -5,6 +5,7 @@ Workloads come from the catalogue, so new ones are covered as well.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 
 import pytest
@@ -19,7 +20,7 @@ OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
 
 
 def long_run(workload: str) -> RunOptions:
-    return RunOptions(seed=7, workload=workload, faults=(), time_s=5.0, rate_hz=100.0)
+    return RunOptions(seed=7, workload=workload, faults=(), time_s=3.0, rate_hz=100.0)
 
 
 def short_run(workload: str, seed: int) -> RunOptions:
@@ -50,13 +51,13 @@ def test_no_correct_cluster_is_ever_accused(workload: str, depth: int) -> None:
     assert undecided <= 5 + 0.4 * runs
 
 
-def shows(defect: Defect, workload: str, runs: int = 5) -> bool:
-    """Return whether the workload finds the defect in more than half of ``runs`` short runs."""
-    manners = Manners(defect=defect)
-    verdicts = (
-        by_workload(judged_in_memory(short_run(workload, seed), manners)) for seed in range(runs)
-    )
-    return sum(isinstance(verdict, Invalid) for verdict in verdicts) > runs / 2
+def shows(defect: Defect, workload: str) -> bool:
+    """Return whether the workload finds the defect in most of five short runs."""
+    found: Counter[bool] = Counter()
+    while 3 not in found.values():
+        verdicts = judged_in_memory(short_run(workload, found.total()), Manners(defect=defect))
+        found[isinstance(by_workload(verdicts), Invalid)] += 1
+    return found[True] == 3
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)

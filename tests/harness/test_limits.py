@@ -32,11 +32,12 @@ def numeric_options(group: Any, *path: str) -> Iterator[list[str]]:
 
 
 def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() -> None:
-    asked = list(numeric_options(typer.main.get_command(app)))
+    commands = typer.main.get_command(app)
+    asked = list(numeric_options(commands))
     assert len(asked) > 30
     for words in asked:
         with pytest.raises(BadInput, match=f"^{words[-2]}: {words[-1]} is "):
-            app(words, standalone_mode=False)
+            commands.main(words, standalone_mode=False)
 
 
 @pytest.mark.parametrize(

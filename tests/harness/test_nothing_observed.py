@@ -75,20 +75,26 @@ def histories() -> Iterator[str]:
         yield changed + read + entry(3, 1, "fail", "read", "nil")
 
 
+@pytest.fixture(scope="module")
+def files(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
+    folder = tmp_path_factory.mktemp("histories")
+    for number, text in enumerate(histories()):
+        (folder / f"{number}.edn").write_text(text)
+    return sorted(folder.iterdir())
+
+
 @pytest.mark.parametrize(
     "asked", QUESTIONS, ids=lambda asked: f"{asked.model or asked.workload}-{asked.condition}"
 )
-def test_nothing_observed_is_never_valid(asked: CheckOptions, tmp_path: Path) -> None:
+def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path]) -> None:
     judged = 0
-    for text in histories():
-        path = tmp_path / "history.edn"
-        path.write_text(text)
+    for path in files:
         try:
             code = check_file(path, FileOptions(asked=asked), Budget(), as_json=True)
         except (BadInput, HistoryError):
             continue  # The history belongs to another workload, which is reported.
         judged += 1
-        assert code is not ExitCode.VALID, text
+        assert code is not ExitCode.VALID, path.read_text()
     assert judged, "some history must be one of such a test"
 
 

@@ -26,6 +26,7 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.kinds import KINDS
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.names import SECOND
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import Setting
 from tests.harness.stored import store_run
@@ -194,7 +195,9 @@ def failing_run(workload: str) -> Simulated | None:
 
 
 @pytest.mark.parametrize("workload", CONTROLS)
-def test_a_workload_finds_its_bug_by_itself(workload: str) -> None:
+def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Some bugs keep a cluster from ever settling, which no workload waits for.
+    monkeypatch.setattr("hearsay.harness.simulated.run.SETTLE_MAX", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/anomalies.py which rule {control.seen} breaks"

@@ -121,9 +121,5 @@ def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:
     ],
 )
 def test_a_database_shows_the_anomaly_it_was_made_with(database: type[Database], kind: str) -> None:
-    kinds = Counter(
-        finding.kind
-        for seed in SEEDS
-        for finding in judged(run(database, random.Random(seed), SHAPE), lists=True).findings
-    )
-    assert kinds[kind] > 0, kinds
+    runs = (judged(run(database, random.Random(seed), SHAPE), lists=True) for seed in SEEDS)
+    assert any(finding.kind == kind for each in runs for finding in each.findings)

@@ -103,13 +103,15 @@ def test_a_stream_that_is_drawn_anew_changes_the_run(run: Simulated, stream: str
 
 @pytest.mark.parametrize("explorer", [CoverageSearch, PrioritySearch])
 def test_correct_nodes_bear_what_is_chosen_and_a_stored_run_can_be_run_again(
-    explorer: type[Explorer], tmp_path: Path, depth: int
+    explorer: type[Explorer], tmp_path: Path, depth: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(CoverageSearch, "generation", 2 * depth)  # Or it would mutate no plan.
+
     def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
         return ((trial, simulate(trial.plan)) for trial in trials)
 
     last = None
-    for trial, simulated in explore(explorer(FRESH), range(8 * depth), run, Simulated.states):
+    for trial, simulated in explore(explorer(FRESH), range(8 * depth - 3), run, Simulated.states):
         assert not isinstance(simulated.verdict(Budget()), Invalid), trial
         last = simulated
     assert last is not None

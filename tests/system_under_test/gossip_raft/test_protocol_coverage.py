@@ -6,7 +6,6 @@ shows that each broken decision changes a transcript.
 
 from __future__ import annotations
 
-import ast
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -467,12 +466,9 @@ def rules_of_the_protocol() -> Iterator[str]:
 def functions_below(directory: Path) -> Iterator[str]:
     """Yield the names of all functions in tests, without those that only ``nox -s deep`` runs."""
     for file in directory.rglob("test_*.py"):
-        nodes = ast.walk(ast.parse(file.read_text()))
-        for node in nodes:
-            if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-                continue
-            if "pytest.mark.deep" not in map(ast.unparse, node.decorator_list):
-                yield node.name
+        for definition in file.read_text().split("\n\n\n"):
+            if "@pytest.mark.deep" not in definition:
+                yield from re.findall(r"^(?:async )?def (\w+)", definition, re.MULTILINE)
 
 
 def test_every_rule_of_the_protocol_has_its_tests() -> None:

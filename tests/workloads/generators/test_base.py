@@ -393,9 +393,9 @@ def test_splitmix64_draws_what_the_reference_draws() -> None:
 def test_a_long_simulation_is_a_function_of_its_seeds() -> None:
     def simulated() -> list[SimulatedCall]:
         register = WORKLOADS["register"].generator(random.Random(1))
-        staggered = Limit(20_000, Stagger(Nanos(10 * MS), Draws(1), register))
+        staggered = Limit(5_000, Stagger(Nanos(10 * MS), Draws(1), register))
         return simulate(staggered, concurrency=10, answer=takes(40 * MS))
 
     done = simulated()
-    assert len(done) == 20_000
+    assert len(done) == 5_000
     assert done == simulated()

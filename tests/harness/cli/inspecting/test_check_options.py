@@ -29,16 +29,17 @@ FOR_FILES = {
 }
 """The options that only files have, each with a value that the option may have by default."""
 
+COMMANDS = get_command(app)
 HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } -> 4 | 6 [2, 3]\n"
 
 
 def check(*arguments: str) -> object:
     """Return the exit code, or raise what ``main`` turns into one."""
-    return app(["check", *arguments], standalone_mode=False)
+    return COMMANDS.main(["check", *arguments], standalone_mode=False)
 
 
 def test_every_option_is_for_runs_or_for_files() -> None:
-    command = get_command(app).commands["check"]  # type: ignore[attr-defined]
+    command = COMMANDS.commands["check"]  # type: ignore[attr-defined]
     names = {one.opts[0] for one in command.params if one.param_type_name == "option"}
     assert names - {"--help"} == {*OPTIONS_FOR_RUNS, *FOR_FILES}
 

@@ -18,7 +18,7 @@ from hearsay.harness.simulated.run import simulate
 from tests.harness.cli.hearsay import hearsay_here
 from tests.harness.stored import store_run
 
-BAD_SEED = 1
+BAD_SEED = 4
 """The leader of this future commits without a majority, and is then cut off."""
 
 

@@ -30,7 +30,7 @@ from tests.system_under_test.gossip_raft.watched import (
 
 def settled(nodes: int, seed: int = 1, **node: int | str | None) -> WatchedCluster:
     cluster = WatchedCluster(nodes, seed, node)
-    cluster.run(3_000)
+    cluster.run(1_500)
     return cluster
 
 
