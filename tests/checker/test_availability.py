@@ -13,7 +13,6 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
 from hearsay.histories.cluster.trace import (
     Appended,
-    Booted,
     Committed,
     NodeEvent,
     RoleChanged,
@@ -23,23 +22,10 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.op import Nanos
+from tests.checker.raft.scripts import booted
 
 PATIENCE: Final = Patience(elect=100, abdicate=20, commit=30)
 Story = dict[str, list[NodeEvent]]
-
-
-def booted(at: int = 0) -> Booted:
-    return Booted(
-        at=at,
-        incarnation=1,
-        term=0,
-        vote=None,
-        last_term=0,
-        last_index=0,
-        commit_index=0,
-        log_digest=0,
-        members=("n0", "n1", "n2"),
-    )
 
 
 def quiet() -> Story:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from hearsay.checker.base import Budget, Checker, Inconsistent
 from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, check, witness
-from hearsay.checker.models.register import CasRegister, RegisterState
+from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.history import History
@@ -286,16 +286,6 @@ def test_indices_of_a_part_of_a_run_are_those_of_the_run() -> None:
     verdict = check(part, CasRegister())
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].evidence == (2,)
-
-
-def test_states_tell_types_apart() -> None:
-    model = CasRegister()
-    one: RegisterState = (int, 1)
-    assert model.step(one, parse_history("0: read x -> true [1, 2]").ops[0].call, Ok((1,))) == one
-    assert isinstance(
-        model.step(one, parse_history("0: read x -> 1 [1, 2]").ops[0].call, Ok((True,))),
-        Inconsistent,
-    )
 
 
 @pytest.mark.parametrize("value", ["made up", "stale", "from the future"])

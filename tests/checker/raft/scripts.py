@@ -319,3 +319,17 @@ def found(verdict: Verdict, kind: str) -> Anomaly:
     assert isinstance(verdict, Invalid), verdict
     (anomaly,) = [anomaly for anomaly in verdict.anomalies if anomaly.kind == kind]
     return anomaly
+
+
+def booted(at: int = 0, term: int = 0, index: int = 0, last_term: int = 0) -> Booted:
+    return Booted(
+        at=at,
+        incarnation=1,
+        term=term,
+        vote=None,
+        last_term=last_term,
+        last_index=index,
+        commit_index=0,
+        log_digest=0,
+        members=("n0", "n1", "n2"),
+    )

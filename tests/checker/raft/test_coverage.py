@@ -8,7 +8,6 @@ from hearsay.harness.simulated.run import simulate
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.trace import (
     Appended,
-    Booted,
     Committed,
     NodeEvent,
     RoleChanged,
@@ -17,22 +16,9 @@ from hearsay.histories.cluster.trace import (
     Truncated,
 )
 from hearsay.histories.op import Nanos
+from tests.checker.raft.scripts import booted
 
 Traces = dict[str, list[NodeEvent]]
-
-
-def booted(at: int = 0, term: int = 0, index: int = 0, last_term: int = 0) -> Booted:
-    return Booted(
-        at=at,
-        incarnation=1,
-        term=term,
-        vote=None,
-        last_term=last_term,
-        last_index=index,
-        commit_index=0,
-        log_digest=0,
-        members=("n0", "n1", "n2"),
-    )
 
 
 def appended(at: int, index: int, term: int) -> Appended:

@@ -13,6 +13,7 @@ from hearsay.harness.campaign.task import Task
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.errors import BadInput
 from hearsay.nemesis.fault import kind_of
+from tests.harness.cli.running.test_campaign import written
 
 ROOT = Path(__file__).parents[3]
 STORE = ROOT / "docs" / "store" / "system.py"
@@ -36,12 +37,6 @@ faults = ["kill"]
 time = [5]
 seeds = { fresh = 2 }
 """
-
-
-def written(tmp_path: Path, text: str) -> Path:
-    path = tmp_path / "small.toml"
-    path.write_text(text)
-    return path
 
 
 def tasks(tmp_path: Path, text: str = GOOD) -> tuple[Task, ...]:

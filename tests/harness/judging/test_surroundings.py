@@ -11,7 +11,6 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.harness.judging.surroundings import UP_TO_DATE, Surroundings
 from hearsay.histories.cluster.trace import (
     Appended,
-    Booted,
     NodeEvent,
     RoleChanged,
     SourceChosen,
@@ -21,6 +20,7 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import SECOND, Nanos
+from tests.checker.raft.scripts import booted
 
 
 def fault(kind: str, node: str, detail: str = "") -> FaultWindow:
@@ -154,21 +154,11 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
 
 
 def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
-    booted = Booted(
-        at=3 * SECOND,
-        incarnation=1,
-        term=0,
-        vote=None,
-        last_term=0,
-        last_index=0,
-        commit_index=0,
-        log_digest=0,
-        members=("n0",),
-    )
-    around = Surroundings([fault("lose-disk", "n0")], {"n0": [booted]})
+    empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
+    around = Surroundings([fault("lose-disk", "n0")], {"n0": [empty]})
     told = around.explain(violation("terms never go back")).said
-    assert told.startswith("the test destroyed data of n0 (lose-disk at 2.000 s); a correct node ")
-    kept = {"n0": [msgspec.structs.replace(booted, last_index=3, last_term=1)]}
+    assert told.startswith("the test took the data of n0 (lose-disk at 2.000 s); a correct node ")
+    kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
     assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
         "the test had stopped n0 (lose-power at 2.000 s)"
     )

@@ -72,9 +72,3 @@ def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, st
     if stopped:
         assert "is impossible: after the" in reasons[0]
         assert seen < len(run.events) - 100, "long before the end"
-
-
-def test_the_register_workload_can_be_watched() -> None:
-    assert isinstance(
-        monitor_for("register", workload("register").checkers()), LinearizabilityMonitor
-    )

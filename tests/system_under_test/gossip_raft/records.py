@@ -1,13 +1,17 @@
-"""Make log positions and gossip records, with defaults for the fields that a test ignores."""
+"""Positions, entries and records of which a test says only what matters, and a node's host."""
 
 from __future__ import annotations
 
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
+from hearsay.system_under_test.gossip_raft.core.node import Node
+from hearsay.system_under_test.gossip_raft.core.ready import Ready
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
+    Entry,
     Incarnation,
     LogIndex,
     Position,
+    Put,
     Term,
 )
 from hearsay.system_under_test.names import NodeId
@@ -30,3 +34,19 @@ def record(node: str, last: Position = ORIGIN, *, term: int = 0, counter: int = 
         source=None,
         unreachable=(),
     )
+
+
+def entry(index: int, term: int = 1) -> Entry:
+    return Entry(Term(term), LogIndex(index), None, (Put("x", index),))
+
+
+def drain(node: Node) -> list[Ready]:
+    """Do what a host would, including writes to disk; return what the node asked for."""
+    readys = []
+    while ready := node.take_ready():
+        readys.append(ready)
+        if ready.persist is not None:
+            node.persisted()
+        for entry in ready.committed:
+            node.apply(entry)
+    return readys

@@ -50,16 +50,13 @@ from hearsay.workloads.generators.combinators import (
 )
 from hearsay.workloads.generators.draws import Draws, draw
 from hearsay.workloads.generators.simulation import Answer, SimulatedCall, simulate
+from tests.harness.virtual_run import answer
 
 READS = Repeat(once(Read("x")))
 
 
 def takes(latency: int) -> Answer:
     return lambda call, now: (Nanos(latency), answer(call))  # noqa: ARG005
-
-
-def answer(call: Call) -> Outcome:
-    return Ok() if isinstance(call, Write) else Ok((None,))
 
 
 def chance(seed: int, latency_max: int = 50 * MS) -> Answer:

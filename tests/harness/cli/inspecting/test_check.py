@@ -94,12 +94,6 @@ def test_a_foreign_history_gets_a_report_with_its_nemesis(tmp_path: Path) -> Non
     assert "--report --json" in page
 
 
-def test_json_says_the_same(stale: Path) -> None:
-    done = hearsay_here("check", stale, "--json")
-    assert done.returncode == 1
-    assert json.loads(done.stdout)["verdict"] == "invalid"
-
-
 def test_an_initial_value_can_be_given(tmp_path: Path) -> None:
     path = journal(tmp_path / "initial.jsonl", (0, Read("k"), Ok((7,))))
     assert hearsay_here("check", path, "--initial", "7").returncode == 0

@@ -28,15 +28,8 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Unavailable,
 )
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.types import (
-    NEVER,
-    ClientId,
-    Entry,
-    Position,
-    Term,
-)
+from hearsay.system_under_test.gossip_raft.core.types import NEVER, ClientId, Entry, Position, Term
 from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import parse
-from hearsay.system_under_test.names import NodeId
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
 
 Rule = Callable[..., Any]
@@ -67,10 +60,6 @@ def at_the_end(_rules: Rules, _applied: int, last: int) -> int:
 
 def no_answers(*_: object) -> dict[str, object]:
     return {}
-
-
-def nobody(*_: object) -> NodeId | None:
-    return None
 
 
 def the_highest(_rules: Rules, positions: list[Position], _members: int) -> Position:
@@ -162,12 +151,12 @@ WRONG: dict[str, tuple[Rule, ...]] = {
     "membership_in_snapshot": (the_first,),
     "membership_after_snapshot": (our_own,),
     "membership_at_start": (the_second,),
-    "standing_vote": (nobody,),
+    "standing_vote": (nothing_there,),
     "read_index": (the_second,),
     "pull_timeout": (endless,),
     "awaited": (the_index,),
     "answer_when_deposed": (refused,),
-    "leader_hint": (nobody,),
+    "leader_hint": (nothing_there,),
     "forwarded": (another,),
     "entry_applied": (nothing_done,),
     "observed_in_txn": (nothing_there,),
@@ -176,7 +165,7 @@ WRONG: dict[str, tuple[Rule, ...]] = {
     "highest_term_seen": (nothing_seen,),
     "quorum_size": (one_less,),
     "merge_records": (the_older,),
-    "chooses_sync_source": (nobody,),
+    "chooses_sync_source": (nothing_there,),
     "commit_point_from_positions": (the_highest,),
     "lease_length": (twice_the_promise,),
     "compaction_point": (at_the_end,),

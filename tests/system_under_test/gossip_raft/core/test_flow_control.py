@@ -45,6 +45,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Txn,
 )
 from hearsay.system_under_test.names import MS, Nanos, NodeId
+from tests.system_under_test.gossip_raft.records import drain
 from tests.system_under_test.gossip_raft.watched import WatchedCluster
 
 MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
@@ -75,14 +76,8 @@ class Leader:
 
     def drain(self) -> list[tuple[str, Body]]:
         """Do what the node wants; return what it sends to anybody but its peers."""
-        said: list[tuple[str, Body]] = []
-        while ready := self.node.take_ready():
-            said += [(m.target, m.body) for m in ready.messages if m.target not in MEMBERS]
-            if ready.persist is not None:
-                self.node.persisted()
-            for entry in ready.committed:
-                self.node.apply(entry)
-        return said
+        sent = (m for ready in drain(self.node) for m in ready.messages)
+        return [(m.target, m.body) for m in sent if m.target not in MEMBERS]
 
     def tick(self, milliseconds: int) -> list[tuple[str, Body]]:
         self.now = Nanos(self.now + milliseconds * MS)
@@ -256,11 +251,7 @@ def test_a_page_of_the_raw_log_is_limited_in_bytes_but_never_empty() -> None:
     for bytes_max, listed in ((1, 1), (250, 2), (10_000, 5)):
         config = replace(CONFIG, batch_bytes_max=bytes_max)
         node = Node(config, DurableState(hard, log), random.Random(1), Nanos(0))
-        while ready := node.take_ready():
-            if ready.persist is not None:
-                node.persisted()
-            for entry in ready.committed:
-                node.apply(entry)
+        drain(node)
         page = ReadLog(LogIndex(1), 10)
         node.step(Message("w", "n0", RequestId(1), Term(0), (), page), Nanos(0))
         (message,) = node.take_ready().messages

@@ -27,7 +27,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.ready import Ready
 from hearsay.system_under_test.gossip_raft.core.trace import PositionTold, VoteTold
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
@@ -46,7 +45,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
-from tests.system_under_test.gossip_raft.records import record
+from tests.system_under_test.gossip_raft.records import drain, record
 
 MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 NOW = Nanos(0)
@@ -61,17 +60,6 @@ def booted(durable: DurableState | None = None) -> Node:
     node = Node(config, durable or DurableState(), random.Random(1), NOW)
     drain(node)
     return node
-
-
-def drain(node: Node) -> list[Ready]:
-    readys = []
-    while ready := node.take_ready():
-        readys.append(ready)
-        if ready.persist is not None:
-            node.persisted()
-        for entry in ready.committed:
-            node.apply(entry)
-    return readys
 
 
 def entry(term: int, index: int) -> Entry:

@@ -55,11 +55,13 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
-from tests.system_under_test.gossip_raft.records import at, record
+from tests.system_under_test.gossip_raft.records import at, drain, record
 
 N0, N1, N2 = MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 CONFIG = NodeConfig(id=N0, members=MEMBERS)
 LATER = Nanos(10 * CONFIG.election_timeout_max_ns)
+LEADER = structs.replace(record(N2, term=1), leader=N2)
+RELAY = record(N1, counter=2, term=1)
 NO_OP = Entry(Term(1), LogIndex(1), None, ())
 
 
@@ -84,14 +86,7 @@ class Driven:
             self.node.step(message, self.now)
 
     def obey(self) -> list[Ready]:
-        readys = []
-        while ready := self.node.take_ready():
-            readys.append(ready)
-            if ready.persist is not None:
-                self.node.persisted()
-            for entry in ready.committed:
-                self.node.apply(entry)
-        return readys
+        return drain(self.node)
 
     def lead(self) -> None:
         """Lead the next term, elected by n1. The no-op is on disk here and nowhere else."""
@@ -269,60 +264,39 @@ def test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it()
     assert driven.node.status.commit == at(1, 1)
 
 
-def test_d8_old_news_of_the_leader_told_again_postpone_no_election() -> None:
+def role_after(news: Message) -> str:
+    """Return the role at the end of n0's patience, if ``news`` came just before; n2 led."""
     driven = Driven()
-    leader = structs.replace(record(N2, term=1), leader=N2)
-    driven.hear(said(N1, Heartbeat(), leader, term=1))
+    driven.hear(said(N1, Heartbeat(), LEADER, term=1))
     driven.obey()
     driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
-    driven.hear(said(N1, Heartbeat(), record(N1, counter=2, term=1), leader, term=1))
+    driven.hear(news)
     driven.obey()
-    driven.now = Nanos(CONFIG.election_timeout_max_ns)
-    driven.node.tick(driven.now)
-    assert driven.node.status.role == "pre_candidate"
+    driven.node.tick(Nanos(CONFIG.election_timeout_max_ns))
+    return driven.node.status.role
+
+
+def test_d8_old_news_of_the_leader_told_again_postpone_no_election() -> None:
+    assert role_after(said(N1, Heartbeat(), RELAY, LEADER, term=1)) == "pre_candidate"
 
 
 def test_d8_a_leader_that_stands_by_its_record_postpones_it_only_once_each_time() -> None:
+    news = said(N1, Heartbeat(), RELAY, term=1)
     for beat, role in ((1, "pre_candidate"), (2, "follower")):
-        driven = Driven()
-        leader = structs.replace(record(N2, term=1), leader=N2)
-        driven.hear(said(N1, Heartbeat(), leader, term=1))
-        driven.obey()
-        driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
-        news = said(N1, Heartbeat(), record(N1, counter=2, term=1), term=1)
         digest = Digest(N2, Incarnation(1), counter=1, beat=beat)
-        driven.hear(structs.replace(news, digest=(*news.digest, digest)))
-        driven.obey()
-        driven.now = Nanos(CONFIG.election_timeout_max_ns)
-        driven.node.tick(driven.now)
-        assert driven.node.status.role == role
+        assert role_after(structs.replace(news, digest=(*news.digest, digest))) == role
 
 
 def test_d8_who_stands_by_a_record_that_we_lack_tells_us_nothing() -> None:
-    driven = Driven()
-    leader = structs.replace(record(N2, term=1), leader=N2)
-    driven.hear(said(N1, Heartbeat(), leader, term=1))
-    driven.obey()
-    driven.now = Nanos(CONFIG.election_timeout_max_ns - 1)
-    news = said(N1, Heartbeat(), record(N1, counter=2, term=1), term=1)
+    news = said(N1, Heartbeat(), RELAY, term=1)
     # By its second record, which we lack, n2 may not lead any more.
-    driven.hear(structs.replace(news, digest=(Digest(N2, Incarnation(1), counter=2, beat=9),)))
-    driven.obey()
-    driven.now = Nanos(CONFIG.election_timeout_max_ns)
-    driven.node.tick(driven.now)
-    assert driven.node.status.role == "pre_candidate"
+    digest = Digest(N2, Incarnation(1), counter=2, beat=9)
+    assert role_after(structs.replace(news, digest=(digest,))) == "pre_candidate"
 
 
 def test_d8_fresh_news_of_the_leader_through_others_postpone_it() -> None:
-    driven = Driven()
-    for now, counter in ((0, 1), (CONFIG.election_timeout_max_ns - 1, 2)):
-        driven.now = Nanos(now)
-        leader = structs.replace(record(N2, counter=counter, term=1), leader=N2)
-        driven.hear(said(N1, Heartbeat(), record(N1, counter=counter, term=1), leader, term=1))
-        driven.obey()
-    driven.now = Nanos(CONFIG.election_timeout_max_ns)
-    driven.node.tick(driven.now)
-    assert driven.node.status.role == "follower"
+    fresh = structs.replace(LEADER, counter=2)
+    assert role_after(said(N1, Heartbeat(), RELAY, fresh, term=1)) == "follower"
 
 
 def test_d8_terms_are_adopted_before_the_map_is_read() -> None:

@@ -12,12 +12,10 @@ from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
     DurableState,
-    Entry,
     HardState,
     LogIndex,
     Membership,
     Position,
-    Put,
     Snapshot,
     Term,
 )
@@ -26,13 +24,10 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.names import NodeId
+from tests.system_under_test.gossip_raft.records import entry
 
 VOTED = HardState(term=Term(2), vote=NodeId("n1"))
 SNAPSHOT = Snapshot(Position(Term(1), LogIndex(1)), 7, Membership((NodeId("n0"),)), b"image")
-
-
-def entry(index: int, term: int) -> Entry:
-    return Entry(Term(term), LogIndex(index), None, (Put("x", index),))
 
 
 WRITTEN = (

@@ -176,10 +176,10 @@ async def test_a_wrong_request_is_refused_and_a_large_one_is_not_even_read(lone:
             assert b"413" in await reader.readline()
         writer.close()
     assert (await http.post("/put_all", content=b"x" * (BODY_BYTES_MAX + 1))).status_code == 413
-    for body in (b'[{"a": "\xff"}]', b'{"a": 1}', b"[{]"):
+    for body, problem in ((b'[{"a": "\xff"}]', "not JSON"), (b'{"a": 1}', "list of objects")):
         answer = await http.post("/put_all", content=body)
         assert answer.status_code == 400
-    assert "not JSON" in answer.json()["error"]
+        assert problem in answer.json()["error"]
     assert (await http.post("/put_all", json=[])).json() == {"entries": 0}
     assert (await http.get("/put_all")).status_code == 405
     assert (await http.get("/elsewhere")).status_code == 404

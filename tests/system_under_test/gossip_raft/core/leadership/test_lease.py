@@ -34,7 +34,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.names import MS, PPM, Nanos, NodeId
-from tests.system_under_test.gossip_raft.records import record
+from tests.system_under_test.gossip_raft.records import drain, record
 
 MEMBERS = (NodeId("n0"), NodeId("n1"), NodeId("n2"))
 PROMISE = 1_000
@@ -54,14 +54,7 @@ class Scripted:
         self.drain()
 
     def drain(self) -> list[Message]:
-        sent: list[Message] = []
-        while ready := self.node.take_ready():
-            sent += ready.messages
-            if ready.persist is not None:
-                self.node.persisted()
-            for entry in ready.committed:
-                self.node.apply(entry)
-        return sent
+        return [message for ready in drain(self.node) for message in ready.messages]
 
     def hear(
         self,

@@ -12,14 +12,7 @@ import pytest
 
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
-from hearsay.system_under_test.gossip_raft.core.types import (
-    DurableState,
-    Entry,
-    HardState,
-    LogIndex,
-    Put,
-    Term,
-)
+from hearsay.system_under_test.gossip_raft.core.types import DurableState, HardState, Term
 from hearsay.system_under_test.gossip_raft.ports import Clock
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
@@ -28,12 +21,9 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     StorageError,
 )
 from hearsay.system_under_test.names import Nanos, NodeId
+from tests.system_under_test.gossip_raft.records import entry
 
 OWNER = Owner("test", NodeId("n0"))
-
-
-def entry(index: int) -> Entry:
-    return Entry(Term(1), LogIndex(index), None, (Put("x", index),))
 
 
 def appending(index: int) -> Persist:
