@@ -30,7 +30,7 @@ SEEDS_PER_HUNT: Final = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HuntBudget:
-    """Limits of one hunt: the number of runs, and CPU seconds after which no new run begins."""
+    """The limits of one hunt: it starts no new run after this many runs or CPU seconds."""
 
     runs_max: int = 300
     seconds_max: float = 60.0
@@ -82,7 +82,7 @@ class HuntSummary:
 
     @property
     def found(self) -> tuple[str, ...]:
-        """Return the findings that caught the bug, the most frequent first."""
+        """Return each "checker: kind" that caught the bug in some hunt, the most frequent first."""
         counts: dict[str, int] = {}
         for hunt in self.hunts:
             for name in hunt.found:
@@ -167,10 +167,10 @@ def _in_turn(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
 
 
 def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
-    """Return the plan of ``seed`` for nodes with the bug ``mutant``, or correct ones if ``None``.
+    """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
-    If ``guided``, the conditions that trigger the bug are made likely.  Correct nodes get the
-    conditions of some bug of the catalogue, which the seed selects.
+    If ``guided``, the conditions that trigger the bug are made likely. For correct nodes, the seed
+    picks a bug from the catalogue, and only its conditions are used.
     """
     suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
     bug = None if mutant is None else mutant.name
@@ -201,5 +201,5 @@ def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
 
 
 def _nodes(mutant: Mutant, seed: int) -> int | None:
-    """Return a cluster size in which the bug can do harm; ``None`` if the seed may draw any."""
+    """Return a cluster size large enough for the bug, or ``None`` if three nodes suffice."""
     return None if mutant.nodes_min <= 3 else mutant.nodes_min + seed % 3

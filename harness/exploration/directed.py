@@ -1,4 +1,4 @@
-"""Judge directed schedules, by the traces of nodes, the answers to clients, and explicit claims.
+"""Check a directed schedule's node traces, its answers to clients, and the claims it states.
 
 This is for small histories only: linearizability is checked by trying all orders.
 """
@@ -92,7 +92,7 @@ def _violations(world: DirectedWorld) -> Iterator[str]:
 
 @dataclass(frozen=True, slots=True)
 class DirectedOperation:
-    """Commands that a client sent together, or keys that it read.
+    """One client request in a directed schedule: a batch of ``commands``, or a read of ``keys``.
 
     ``answer`` is ``None`` if the outcome is unknown; then ``completed`` is infinite.
     """
@@ -189,7 +189,10 @@ def is_linearizable(history: list[DirectedOperation]) -> bool:
 
 
 def _executed(image: bytes, operation: DirectedOperation) -> bytes | None:
-    """Return the state after ``operation``, or ``None`` if it would get a different answer."""
+    """Apply ``operation`` to the serialized state ``image``, and return the new state.
+
+    Return ``None`` if the result differs from the answer that the client got.
+    """
     machine = StateMachine(Rules())
     machine.restore(image)
     answer: tuple[object, ...]

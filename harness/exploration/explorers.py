@@ -1,8 +1,9 @@
 """Choose which simulated run to try next.
 
-The next run is drawn at random, or is a variant of a run that reached new states, or gives its
-messages random priorities.  An explorer's choices depend only on the seeds and on the results of
-earlier runs, taken in the order of their seeds: not on the number or speed of worker processes.
+There are three explorers: one draws plans at random, one mutates plans that reached new abstract
+states, and one delays messages by random priorities. An explorer's choices depend only on the seeds
+and on the results of earlier runs, taken in the order of their seeds: not on the number or speed of
+worker processes.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.simulation.priorities import Priority
 from hearsay.system_under_test.names import MS, NodeId
 
 Fresh: TypeAlias = Callable[[int], Plan]
-"""A function that returns the plan of a seed without regard to any other run."""
+"""A function that draws a new plan from a seed, independently of earlier runs."""
 Result = TypeVar("Result")
 
 STREAMS: Final = (
@@ -115,7 +116,7 @@ class RandomSearch(Explorer):
 class PrioritySearch(Explorer):
     """Draws a new plan from each seed, in which messages have random priorities.
 
-    The priorities end when the faults are healed; see ``simulation.priorities``.
+    The priorities apply only until the faults are healed; see ``simulation.priorities``.
     """
 
     def plan(self, seed: int) -> Plan:
@@ -135,7 +136,7 @@ class PrioritySearch(Explorer):
 
 @dataclass(frozen=True, slots=True)
 class _Member:
-    """A plan of the corpus, with some of the states that it was the first to visit."""
+    """A plan kept for mutation; ``found`` has some of the abstract states that it discovered."""
 
     plan: Plan
     found: tuple[int, ...]
@@ -144,10 +145,10 @@ class _Member:
 class CoverageSearch(Explorer):
     """Mutates plans that reached states that no earlier run had visited.
 
-    This is greybox fuzzing (AFL) with plans as inputs and abstract states in place of branches.
-    The rarer the states that a plan was first to visit, the likelier it is chosen.  The number of
-    nodes is always drawn from the seed: large clusters have so many more states that otherwise
-    nothing else would be tried.
+    This is greybox fuzzing (AFL) with plans as inputs and abstract states in place of branches. A
+    plan is more likely to be mutated if other runs rarely visit the states that it discovered. The
+    number of nodes is always drawn from the seed: large clusters have so many more states that
+    otherwise nothing else would be tried.
     """
 
     generation: ClassVar[int | None] = 16
@@ -210,7 +211,7 @@ EXPLORERS: Final[dict[str, type[Explorer]]] = {
 
 
 def _descendant(plan: Plan, seed: int) -> Plan:
-    """Return the same run under another seed: each random stream keeps the seed that it had."""
+    """Give ``plan`` a new ``seed`` without changing the run: each random stream keeps its seed."""
     config = plan.config
     reseeded = {name: config.reseeded.get(name, config.seed) for name in STREAMS}
     return replace(plan, config=structs.replace(config, seed=seed, reseeded=reseeded))
@@ -245,7 +246,7 @@ def _reseeded(rng: random.Random, plan: Plan, fresh: Plan) -> Plan:
 
 
 def _suitable(schedule: Schedule, config: RunOptions) -> Schedule:
-    """Return the schedule without clock faults that break leases, if ``config`` reads by lease."""
+    """Return ``schedule``, without lease-breaking clock faults if ``config`` uses lease reads."""
     kept = [step for step in schedule.steps if _suits(step.fault, config)]
     return structs.replace(schedule, steps=tuple(kept))
 

@@ -60,7 +60,7 @@ next write repairs a wrong entry.
 OVERLAPPING: Final = 3
 """The limit on simultaneous faults when a bug needs overlapping faults."""
 COMPACTING: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
-"""The settings that ``compacting`` draws."""
+"""The names of the node settings that the function ``compacting`` chooses at random."""
 SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSACTIONS: ("append",),
     Need.BATCHES: ("bank",),
@@ -68,7 +68,7 @@ SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
     Need.RETRIES: ("list", "counter", "queue"),
     Need.READS: ("register", "list"),
 }
-"""The workloads that detect the bugs that each ``Need`` triggers."""
+"""Maps a ``Need`` to the workloads that can detect bugs with that trigger."""
 
 
 OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
@@ -78,7 +78,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
     Need.RETRIES: {"retries": "exactly-once"},
     Need.EMPTY: {"empty-percent": 30},
 }
-"""The options of the workload and its clients that meet each ``Need``."""
+"""Maps a ``Need`` to the workload and client options that bring it about."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,7 +103,7 @@ class Draft:
 
 
 def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
-    """Change ``draft`` so that the ``needs`` of a suspected bug are likely to be met.
+    """Return ``draft`` adjusted so that ``needs``, the triggers of a suspected bug, are likely.
 
     Such runs are short and much happens in them: clusters and time-outs are small, and faults last
     about as long as elections.
@@ -150,7 +150,7 @@ def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draf
 
 
 def _brisk(rng: random.Random, draft: Draft) -> Draft:
-    """Make the run short and its cluster and time-outs small, with faults as long as elections."""
+    """Use a short run, three nodes, short time-outs, and faults about as long as an election."""
     election_ms = rng.choice((100, 200, 300))
     unit = election_ms * MS
     shortest, recovery = rng.choice(((0.5, 0.5), (1, 0.2), (2, 1), (4, 1)))
@@ -199,7 +199,7 @@ def _sluggish(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _straggling(rng: random.Random, draft: Draft) -> Draft:
-    """Delay messages so long that those of one election arrive during the next ones."""
+    """Delay some messages so much that they arrive during a later election."""
     unit = int(draft.node["election_timeout_min_ns"] or 0)
     weather = MessageOdds(
         loss=rng.choice((0.0, 0.1)),
@@ -254,7 +254,7 @@ def _flapping(rng: random.Random, draft: Draft) -> Draft:
 def _peaceful(rng: random.Random, draft: Draft) -> Draft:
     """Make the network and the disks fast and reliable, and make the scheduled faults long.
 
-    If the cluster has not made progress by the end of such a fault, it never would have.
+    This exposes liveness bugs: a lack of progress during a fault cannot be blamed on slowness.
     """
     unit = rng.choice((100, 200)) * MS
     return replace(
@@ -284,7 +284,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
 
 
 def coarse(draft: Draft) -> Draft:
-    """Tell nodes to tolerate a very large clock drift, and let clocks drift up to it.
+    """Set nodes to tolerate a very large clock drift, and let clocks drift that much.
 
     This exposes leases whose safety margin for clock drift is too small.
     """

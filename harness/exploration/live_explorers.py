@@ -1,8 +1,8 @@
-"""Choose the faults of the next live run, blindly or by what earlier runs have shown.
+"""Choose the seed, and so the faults, of the next live run: in sequence, or by coverage.
 
-A live run takes seconds, but drawing its schedule takes milliseconds.  So the explorer that learns
-draws the schedules of many seeds, and picks the most promising seed.  The run is an ordinary one,
-which ``--seed`` repeats.
+A live run takes seconds, but drawing its schedule takes milliseconds. So ``LiveCoverage`` draws the
+schedules of many seeds, and picks the most promising seed. The run is an ordinary one, which
+``--seed`` repeats.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _AFTERMATH_NS: Final = SECOND
 
 
 class LiveExplorer:
-    """Chooses consecutive seeds, beginning with the run ``first``."""
+    """Repeats the options ``first`` with consecutive seeds, and learns nothing from the runs."""
 
     def __init__(self, first: RunOptions) -> None:
         self._unused = first
@@ -58,7 +58,7 @@ class LiveCoverage(LiveExplorer):
         super().__init__(first)
         self._visits: Counter[int] = Counter()
         self._reached: dict[str, list[set[int]]] = {}
-        """The states that each kind of fault led to in each run."""
+        """Maps a kind of fault to the abstract states that it led to, as one set per run."""
 
     def next_run(self) -> RunOptions:
         draw = super().next_run
@@ -99,10 +99,11 @@ LIVE_EXPLORERS: Final = {"random": LiveExplorer, "coverage": LiveCoverage}
 
 
 def live_explorer(name: str, first: RunOptions) -> LiveExplorer:
-    """Return the explorer with this name, for runs like ``first``.
+    """Return the explorer called ``name``; its runs differ from ``first`` only in their seeds.
 
     Raises:
-        BadInput: There is none, or it cannot learn from such runs.
+        BadInput: The name is unknown, or it is "coverage" and ``first`` sets a system or a
+            schedule.
     """
     if name not in LIVE_EXPLORERS:
         raise BadInput(f"--explore: {not_one_of(name, LIVE_EXPLORERS)}")

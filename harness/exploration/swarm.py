@@ -68,7 +68,8 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     """Draw the plan of a simulated run from its seed.
 
     Args:
-        given: The options that are set, by field; those that are ``None`` are drawn, too.
+        given: The options that the caller fixes, by field name. Options that are missing or
+            ``None`` are drawn from the seed.
         needs: The conditions that trigger a suspected bug; the plan makes them likely.
 
     Raises:
@@ -165,7 +166,7 @@ def _roomy(config: RunOptions, world: WorldOptions) -> WorldOptions:
 
 
 def _safe_for_leases(config: RunOptions) -> RunOptions:
-    """Remove clock faults that lease reads need not survive, if the run has such reads."""
+    """Remove the kinds of faults that can break leases, if the run uses lease reads."""
     if config.reads != Consistency.LEASE.value:
         return config
     kept = tuple(kind for kind in config.faults if kind not in _UNSAFE_FOR_LEASES)
@@ -173,7 +174,7 @@ def _safe_for_leases(config: RunOptions) -> RunOptions:
 
 
 def _options(rng: random.Random, workload: str) -> dict[str, Setting]:
-    """Draw what clients do and which keys they prefer; return what differs from the defaults."""
+    """Draw options for client behaviour and key choice; return those that differ from defaults."""
     drawn: dict[str, Setting] = {
         "clients": rng.choice(("pinned", "pinned", "roaming")),
         "reconnect-ops": rng.choice((0, 0, 0, 1, 5)),
@@ -192,7 +193,7 @@ def _faults(rng: random.Random) -> tuple[str, ...]:
 
 
 def _pace(rng: random.Random, node: Settings) -> Pace:
-    """Draw how faults follow each other: with time to recover, or one right after the other.
+    """Draw the timing of faults: how long they last, and how long the cluster may recover.
 
     In half of the draws the times scale with the election time-out, because a fault that lasts
     about as long as an election interferes with it.
@@ -287,10 +288,10 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
 def _rich(plan: Plan, draft: Draft) -> Plan:
     """Extend the run until a healthy cluster has time to answer ``CALLS_WANTED`` calls.
 
-    Time between two faults counts only from when there is a leader again and clients have given up
-    lost calls.  If membership changes overlap with other faults, only the time before the first
-    fault counts: the run may stall, since the change waits for a leader, the other faults prevent
-    an election, and they are undone only after the change.
+    Only fault-free time counts, less the time to elect a leader and for lost calls to time out. If
+    membership changes overlap with other faults, only the time before the first fault counts: the
+    run may stall, since the change waits for a leader, the other faults prevent an election, and
+    they are undone only after the change.
     """
     # Use the drawn values, so that options set by the user do not shift the faults in time.
     rate_hz, concurrency = draft.config.rate_hz, draft.config.concurrency
@@ -329,10 +330,10 @@ def _lulls(steps: Sequence[Timed], until_ns: int) -> list[int]:
 
 
 def _one_way_ns(network: NetworkOptions) -> int:
-    """Return how long a message takes at most, with rare exceptions."""
+    """Return an upper bound on a message's latency, which only rare messages exceed."""
     return int(network.latency_max_ns * (1 + network.jitter / 3))
 
 
 def _answer_ns(network: NetworkOptions, disk: DiskOptions) -> int:
-    """Return how long a call takes: to the leader, to a follower, back, and to the client."""
+    """Estimate a slow call's latency: four hops (client, leader, follower, back) and two syncs."""
     return 4 * _one_way_ns(network) + 2 * disk.sync_max_ns

@@ -1,7 +1,7 @@
 """Export the evidence of an invalid verdict as a graph for Graphviz.
 
-Each anomaly whose evidence consists of operations gets a cluster: a dependency cycle with its
-edges, or else the operations in their real-time order.
+Each anomaly whose evidence consists of operations gets a subgraph (a Graphviz "cluster"). Its edges
+show the dependency cycle if there is one, and otherwise the real-time order of the operations.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def _edges(number: int, ops: Sequence[Op], anomaly: Anomaly) -> Iterator[str]:
 def _immediately_before(ops: Sequence[Op]) -> Iterator[tuple[Op, Op]]:
     """Yield pairs of operations, the first of which ended before the second began.
 
-    Pairs that follow from others are left out: these are the covering pairs of an interval order.
+    Pairs that follow from other pairs by transitivity are left out.
     """
     for later in ops:
         before = [op for op in ops if op.completed < later.invoked]

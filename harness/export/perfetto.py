@@ -42,8 +42,9 @@ _COLOURS: Final = {Ok: "good", Failed: "grey", Indeterminate: "bad"}
 def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
     """Yield the text of a trace for Perfetto in pieces, one for each event.
 
-    An operation is as long as it took; an indeterminate one lasts until the end of the run.
-    Operations that overlap lie in different lanes.  All times are on the clock of the history.
+    Each operation is a bar from its invocation to its completion or, if it is indeterminate, to the
+    end of the run. Operations that overlap lie in different lanes. All times are on the clock of
+    the history.
     """
     yield '{"displayTimeUnit": "ms", "traceEvents": [\n'
     first = True
@@ -98,7 +99,10 @@ def _faults(faults: Sequence[FaultWindow]) -> Iterator[dict[str, Json]]:
 
 
 def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
-    """Yield a free lane for each interval; ``intervals`` are in the order of their beginnings."""
+    """Yield a lane number for each interval, so that intervals in one lane never overlap.
+
+    ``intervals`` must be sorted by their start.
+    """
     used = 0
     busy: list[tuple[int, int]] = []
     free: list[int] = []

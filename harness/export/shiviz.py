@@ -22,7 +22,7 @@ from hearsay.histories.cluster.trace_words import describe_event
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Step:
-    """One event of a host; ``arrow`` is the number of the message that it sends or receives."""
+    """One ShiViz event at a node or the clients; ``arrow`` is the index of its message, if any."""
 
     at: int
     order: int
@@ -33,7 +33,7 @@ class _Step:
 
 
 def shiviz(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
-    """Yield the lines: when messages were sent and arrived, and when nodes changed their roles.
+    """Yield a ShiViz log, line by line, of messages sent and received, and of role changes.
 
     The vector clock of an event (Fidge 1988, Mattern 1989) counts, for each host, the events that
     may have influenced it.

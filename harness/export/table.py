@@ -25,7 +25,11 @@ COLUMNS: Final = (
     "invoked_ns",
     "completed_ns",
 )
-"""``completed_ns`` is empty for indeterminate operations; ``call`` and ``answer`` are in words."""
+"""The names of the table's columns.
+
+``completed_ns`` is empty for indeterminate operations. ``call`` and ``answer`` are descriptions for
+people to read.
+"""
 
 
 def rows(history: History) -> Iterator[tuple[int | str | None, ...]]:

@@ -48,7 +48,7 @@ class Watcher(Protocol):
     def saw(self, event: Event) -> None: ...
 
     def entered(self, phase: Phase, over: Nanos) -> None:
-        """Note that a phase begins, which ends at ``over`` at the latest, or has no limit."""
+        """Note that ``phase`` begins; ``over`` is its deadline, if it has a time limit."""
 
 
 class LiveRun:

@@ -73,8 +73,8 @@ async def run_live(
         The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
 
     Raises:
-        BadInput: There is no such workload, it cannot be judged while it runs, or the system does
-            not support one of the faults.
+        BadInput: The workload is unknown, the workload does not support ``stop_on_violation``, or
+            the system does not support one of the faults.
         UserCodeFailed: The user's code is wrong, and no call was answered that could be judged.
         EnvironmentFailure: A process or port was not available.
         UnwritableHistory: The journal could not be written.
@@ -156,7 +156,7 @@ def _allow_many_connections() -> None:
 
 
 async def _interruptible(live: LiveRun) -> str | None:
-    """Make the run; end it at the first SIGINT or SIGTERM.
+    """Run ``live`` to its end, or interrupt it at the first SIGINT or SIGTERM.
 
     Later signals are ignored until the event loop is closed: the nodes still have to end, which
     takes seconds, and the run is judged only if they do.

@@ -17,14 +17,14 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos
 
 STATES_MAX = 20_000
-"""The number of states to search for each answer; few, since the run waits for the search."""
+"""The search budget per answer, in states. It is small because the search blocks the run."""
 
 
 def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:
     """Return a monitor that checks linearizability while a workload runs.
 
     Raises:
-        BadInput: None of its ``checkers`` asks for linearizability.
+        BadInput: None of ``checkers`` checks linearizability.
     """
     for checker in checkers:
         if isinstance(checker, LinearizabilityChecker):

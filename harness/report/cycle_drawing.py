@@ -10,11 +10,11 @@ from hearsay.harness.report.wording import shortened
 from hearsay.histories.history import History
 
 STEPS_MAX: Final = 12
-"""Larger cycles are described in words only, since their drawings would show nothing."""
+"""The most edges that a drawn cycle may have; larger cycles are only described in words."""
 
 
 def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
-    """Return an ``<svg>`` element in which every text is escaped.
+    """Return the anomaly's cycle as an ``<svg>`` element, with all text escaped.
 
     Return ``None`` if the anomaly is not a cycle in this history, or if the cycle is too large.
     """
@@ -34,5 +34,5 @@ def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
 
 
 def names_in_cycle(anomaly: Anomaly) -> dict[int, str]:
-    """Return the names by which explanations call the transactions of a cycle: "T1", "T2" ..."""
+    """Map the op index of each transaction in the cycle to its name in explanations: "T1", "T2"."""
     return {edge.earlier: f"T{number}" for number, edge in enumerate(anomaly.cycle, start=1)}

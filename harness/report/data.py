@@ -32,11 +32,12 @@ class ReportData:
         replay_command: The command line that makes the run again, or checks the file again.
         verdict: The combined verdict; the page repeats it and never forms its own.
         checks: The verdicts that it was combined from.
-        cluster: The life of the nodes according to their traces, on the clock of the history.
+        cluster: The nodes' roles and terms over time, from their traces, with times on the
+            history's clock.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         messages: Messages between clients and nodes, at least those around the violations.
-        routes: The nodes that an operation went to and the one that answered it, by the operation's
-            index, as far as that is known.
+        routes: Maps an operation's index to a text that says which nodes it was sent to and which
+            one answered, where that is known.
         is_timed: True if times are nanoseconds. Otherwise they only number the events in order.
     """
 
@@ -66,7 +67,7 @@ class AnomalySpan:
 
 
 def numbered(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
-    """Yield each fault with its number in the journal or, if it has none, its position."""
+    """Yield ``(number, fault)`` pairs; a fault without a number gets its position, from 1."""
     for position, fault in enumerate(faults, start=1):
         yield position if fault.number is None else fault.number, fault
 

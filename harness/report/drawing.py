@@ -60,8 +60,8 @@ class RowLabel:
 class Drawing:
     """A finished layout, in pixels.
 
-    ``guides`` are the x positions at which the operation that cannot be explained was invoked and
-    completed.  ``left_out`` counts operations that did not fit.
+    ``guides`` are the x positions of the invocation and the completion of the operation with the
+    impossible answer. ``left_out`` counts operations that did not fit.
     """
 
     width: float
@@ -73,10 +73,10 @@ class Drawing:
 
 
 def offending_index(ops: Sequence[Op]) -> int | None:
-    """Return the index of the operation whose answer makes a minimal violation unexplainable.
+    """Return the index of the op with the impossible answer; ``None`` if no op completed.
 
-    That is the last one to complete: linearizability is prefix-closed, so without that answer the
-    others would be linearizable.
+    ``ops`` must be a minimal non-linearizable set. The culprit is then the last op to complete:
+    linearizability is prefix-closed, so without that answer the others would be linearizable.
     """
     completed = [op for op in ops if op.completed != FOREVER]
     if not completed:
@@ -85,7 +85,7 @@ def offending_index(ops: Sequence[Op]) -> int | None:
 
 
 def draw(history: History, evidence: Sequence[int], *, is_timed: bool = True) -> Drawing | None:
-    """Lay out the operations of ``evidence``; return ``None`` if the history has none of them.
+    """Lay out the ops whose indices are in ``evidence``; return ``None`` if none is in ``history``.
 
     ``is_timed`` says whether the times of the history are nanoseconds, or only number its events.
     """
@@ -121,7 +121,10 @@ def draw(history: History, evidence: Sequence[int], *, is_timed: bool = True) ->
 
 
 def _places(ops: Sequence[Op], captions: Sequence[str]) -> tuple[Mapping[int, float], float]:
-    """Return an x position for each instant, and the right edge, as tight as the labels allow."""
+    """Map each invocation and completion time to an x position; also return the right edge.
+
+    The positions are as close together as the labels allow.
+    """
     widths = [_width_of(op, caption) for op, caption in zip(ops, captions, strict=True)]
     instants = sorted({t for op in ops for t in (op.invoked, op.completed) if t != FOREVER})
     place: dict[int, float] = {}

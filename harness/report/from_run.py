@@ -28,7 +28,7 @@ from hearsay.harness.simulated.run import read_plan
 from hearsay.histories.cluster.event import Note
 
 MOMENTS_MAX: Final = 8
-"""The report shows the messages around at most this many moments."""
+"""The most points in time (violations, or else faults) around which messages are shown."""
 
 CAPTURED: Final = (
     "Messages that were sent within two seconds of a violation, or of a fault if there was none."
@@ -44,7 +44,7 @@ class Stored:
     """The result of ``store_verdict``: the analysis, and what became of the verdict and the report.
 
     Attributes:
-        analysis: The analysis with its diagnoses.
+        analysis: The run's analysis, with any diagnoses added to its verdicts.
         report: The path of the report, or why there is none.
         unsaved: The reason why the verdict was not saved; empty if it was.
     """
@@ -60,7 +60,7 @@ class Communication:
 
     Attributes:
         messages: The messages around what went wrong.
-        routes: The route of each operation in words, by its index.
+        routes: Maps an operation's index to a text that names the nodes it was sent to.
         attempts: The requests that clients sent for each operation, if they are known.
     """
 
@@ -93,7 +93,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 
 
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
-    """Write the verdict.  Return why that is impossible if the store is read-only, else ""."""
+    """Write the verdict. Return "" on success, or an error message if the store is read-only."""
     try:
         write_verdicts(run.verdict, analysis.verdicts)
         store.judged(run, analysis.verdict)

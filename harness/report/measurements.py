@@ -77,7 +77,7 @@ def _quantiles(latency: Int64s) -> tuple[Nanos, ...] | None:
 
 
 def bucket_width(span_ns: int, ops: int) -> int:
-    """Choose the width of a chart's time buckets for ``ops`` operations in ``span_ns``.
+    """Choose the width of a chart's time buckets, given the run's length and its number of ops.
 
     The width is in nanoseconds, and is 1, 2 or 5 times a power of ten.
     """
@@ -110,7 +110,7 @@ class Series:
 
 
 def series_by_function(columns: Columns, began: int, ended: int) -> dict[str, Series]:
-    """Return the series of each function that was called, in the same buckets as ``series_of``."""
+    """Return a ``Series`` for each function that was called, bucketed like the whole history."""
     width = bucket_width(ended - began, len(columns.index))
     return {
         FUNCTIONS[f]: series_of(columns.only(np.flatnonzero(columns.f == f)), began, ended, width)

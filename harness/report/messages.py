@@ -1,8 +1,8 @@
 """Find the messages of a run: the arrows of a space-time diagram (Lamport 1978).
 
-A simulated run can be repeated to record every message.  Live nodes do not record messages, so the
-arrows of a live run are derived from what the traces prove: a vote that was given, an entry that a
-node got from its source, a commit index that the leader had decided before, an answer.
+A simulated run can be repeated to record every message. Live nodes do not record messages, so the
+arrows of a live run are derived from what the traces prove: votes, entries pulled from a sync
+source, commit indices learned from the leader, and answers to clients.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapshot")
 ARROWS_MAX: Final = 12_000
 
 Write: TypeAlias = tuple[str, int]
-"""A client and the sequence number of its write, by which nodes recognize repetitions."""
+"""The ID of a write: its client and sequence number. Nodes use it to detect retries."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +85,7 @@ def derived(
     Args:
         traces: The events that each node recorded, on the clock of the history.
         history: The whole run.
-        writes: The index of the operation behind each write.
+        writes: Maps the ID of each write to the index of its operation.
         attempts: The requests that clients sent for each operation, by its index; empty if they
             were not recorded.
 
@@ -316,7 +316,7 @@ def _answers(
 def _acknowledged(
     traces: Mapping[str, Sequence[NodeEvent]], cluster: _Recorded, writes: Mapping[Write, int]
 ) -> dict[tuple[int, str], tuple[int, int]]:
-    """Return when each write was appended and acknowledged, by its operation and the node."""
+    """Map ``(op index, node)`` to the times at which the node appended and answered that write."""
     found: dict[tuple[int, str], tuple[int, int]] = {}
     for node in sorted(traces):
         for event in traces[node]:

@@ -1,4 +1,4 @@
-"""Pack columns of integers as text, with about two characters for a small difference."""
+"""Pack columns of integers as delta-encoded text, about two characters per small delta."""
 
 from __future__ import annotations
 

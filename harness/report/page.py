@@ -81,7 +81,7 @@ class AnomalyView:
         checker: The checker that found it.
         rule: The rule that it breaks.
         span: The time at which it happened, or ``None`` if that is unknown.
-        drawing: Its operations in time, unless it is a cycle.
+        drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
         cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
     """
 
@@ -154,7 +154,7 @@ def _render(report: ReportData) -> str:
 
 
 def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
-    """Say in one sentence what happened: the first of ``anomalies``, if there are any."""
+    """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
     match report.verdict:
         case Valid():
             tested = counted(len(report.history.ops), "operation")
@@ -169,7 +169,7 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
 
 
 def _sentence(text: str) -> str:
-    """Return ``text`` with a full stop, and a capital letter unless it begins with a name (n0)."""
+    """Add a full stop to ``text``, and capitalize it unless it starts with a name such as n0."""
     is_word = text.partition(" ")[0].isalpha()
     return f"{text[:1].upper() if is_word else text[:1]}{text[1:].rstrip('.')}."
 
@@ -188,9 +188,9 @@ def verdict_remark(verdict: Verdict) -> str:
 
 
 def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
-    """Return the anomalies to show: the first of each kind, then the others, each in time order.
+    """Return the anomalies to show: the earliest of each kind first, then the remaining ones.
 
-    The first violation is most often the cause of the others.
+    Both groups are in time order. The first violation is most often the cause of the others.
     """
     if not isinstance(report.verdict, Invalid):
         return ()

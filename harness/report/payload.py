@@ -38,13 +38,13 @@ from hearsay.system_under_test.names import MS
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
 TIMELINE_OPS_MAX: Final = 100_000
-"""The number of operations drawn one by one; rates and quantiles are always made from all."""
+"""The most operations that the timeline draws; rates and quantiles always use all of them."""
 
 ROWS_MAX: Final = 40
-"""The number of timeline rows, one for each client, that can be seen at a glance."""
+"""Above this many processes, the timeline reuses rows more eagerly; see ``clients_of``."""
 
 UNKNOWN: Final = -1
-"""Stands for the latency of an operation without an answer, and for a missing text or moment."""
+"""Marks a missing value in the payload: a latency (no answer came), a text index or a time."""
 
 DOWN: Final = "down"
 ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader", DOWN)
@@ -73,11 +73,12 @@ _LEAD: Final = 100 * MS
 
 
 def run_span(data: ReportData) -> tuple[int, int]:
-    """Return when the first call or fault began, and the last instant at which anything happened.
+    """Return the start and end of the time span that the report shows, in nanoseconds.
 
-    If a node broke a rule before that, the span begins shortly before it did.
-    Nodes may outlive the run, and their clocks are good enough for drawing only.  So their events
-    count only if nothing else is known.  The span is at least 1 ms long, so that it can be drawn.
+    The span starts with the first call or fault, or shortly before a node broke an invariant if
+    that was earlier. It ends with the last operation, fault or note. Node traces determine the end
+    only if there are none of those, since nodes may outlive the run and their clocks are imprecise.
+    A timed span is at least 1 ms long, so that it can be drawn.
     """
     history = data.history
     seen = chain(
@@ -101,7 +102,7 @@ def run_span(data: ReportData) -> tuple[int, int]:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The operations that are drawn, and a remark on how they were chosen, if some are left out."""
+    """The operations to draw; ``remark`` explains the sampling, or is ``None`` if all are drawn."""
 
     ops: tuple[Op, ...]
     remark: str | None
@@ -110,8 +111,9 @@ class Sample:
 def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> Sample:
     """Return the operations to draw: all of them, or at most about ``TIMELINE_OPS_MAX``.
 
-    The evidence always stays.  So do operations that were not acknowledged, if they take up at most
-    half of the room.  Every n-th of the rest stays.  Deterministic.
+    Operations whose index is in ``evidence`` are always kept. So are failed and indeterminate ones,
+    if they number at most half of the limit. The rest is thinned out to every n-th operation, so
+    the result is deterministic.
     """
     count = len(history.ops)
     if count <= TIMELINE_OPS_MAX:
@@ -137,7 +139,7 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
 
 
 def clients_of(ops: Sequence[Op]) -> list[int]:
-    """Return the client that made each operation, named by the first of its processes.
+    """Infer which client made each operation; a client's ID is the number of its first process.
 
     A client whose call was never answered goes on as a new process, by convention numbered as the
     old process plus the number of clients. If that rule finds no idle client, the new process is
@@ -188,7 +190,7 @@ def _packed(values: Iterable[int]) -> str:
 
 
 def keys_of(call: Call) -> tuple[str, ...]:
-    """Return the keys of a call; those of a transaction are the keys of its steps."""
+    """Return the keys that ``call`` touches; for a transaction, the distinct keys of its steps."""
     if isinstance(call, Txn):
         return tuple(dict.fromkeys(step.key for step in call.micro)) or (call.key,)
     return (call.key,)
@@ -263,7 +265,7 @@ def _cuts_of(fault: FaultWindow) -> Sequence[Link]:
 
 
 def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Json]]:
-    """Return the faults in the order of the history, each with what it does in words."""
+    """Return the faults as JSON objects with descriptions; end times are capped at ``end``."""
     return [
         {
             "number": number,
@@ -284,10 +286,11 @@ def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Js
 def cluster_payload(
     cluster: ClusterLife, faults: Sequence[FaultWindow], names: TextTable, end: int
 ) -> dict[str, Json]:
-    """Return the life of each node, with its times cut to the run.
+    """Return each node's timeline as JSON, with all times clamped to between 0 and ``end``.
 
-    Roles, terms, commit indices, ends of logs and sources are tracks: values, and the times from
-    which they hold.  A source is an index into ``names``, a role one into ``roles``.
+    Roles, terms, commit indices, last log positions and sync sources are step functions, each
+    stored as two packed columns: the times of the changes (``at``), and the new ``value``. A sync
+    source is an index into ``names``, and a role is an index into the result's ``roles``.
     """
     roles = TextTable(ROLES)
 
@@ -330,8 +333,8 @@ def _down(
 ) -> Iterator[tuple[int, int, str]]:
     """Yield the start and end of each outage of a node, and the reason it recorded, if any.
 
-    A killed node records no end.  It counts as down since the latest fault that hit it before its
-    next start, or else since its last event.
+    A killed node cannot record when it died. Its outage is taken to begin with the last fault that
+    hit it between its last event and its restart or, if there is none, at its last event.
     """
     boots = [boot.at for boot in cluster.boots if boot.node == node]
     for last in (each for each in cluster.ends if each.node == node):
@@ -357,7 +360,7 @@ def _down(
 def _with_ends(
     roles: Sequence[Point[str]], down: Sequence[tuple[int, int, str]]
 ) -> Sequence[Point[str]]:
-    """Return a node's roles, adding "down" for each outage and "follower" after it."""
+    """Merge the outages ``down`` into ``roles``: "down" at each start, "follower" at each end."""
     changes = [
         point for began, until, _ in down for point in (Point(began, DOWN), Point(until, FOLLOWER))
     ]
@@ -393,7 +396,7 @@ def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
 
 
 def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) -> list[Json]:
-    """Return the anomalies with their times; those without a known time have -1."""
+    """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
     listed: list[Json] = []
     for anomaly in anomalies:
         span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)

@@ -37,9 +37,9 @@ def routes_from_traces(
     traces: Mapping[str, Sequence[NodeEvent]],
     writes: Mapping[Write, int],
 ) -> dict[int, str]:
-    """Return, by operation index, which nodes handled the operation, as far as traces show.
+    """Map operation indices to a text that says which nodes handled them, according to traces.
 
-    For an acknowledged write that is the node that acknowledged it, and its log entry.  If clients
+    For an acknowledged write, the text names the acknowledging node and the log entry. If clients
     always ask the same node first, that node is named for every operation.
     """
     routes: dict[int, str] = {}
@@ -56,7 +56,10 @@ def routes_from_attempts(
     traces: Mapping[str, Sequence[NodeEvent]] = MappingProxyType({}),
     writes: Mapping[Write, int] = MappingProxyType({}),
 ) -> dict[int, str]:
-    """Return, by operation index, each attempt with its answer, and the log entry of a write."""
+    """Map operation indices to a text that lists each node asked and its answer.
+
+    For an acknowledged write, the text also names the log entry, if ``traces`` show it.
+    """
     entries = _entries(traces, writes)
     routes: dict[int, str] = {}
     for index, made in attempts.items():
@@ -68,7 +71,7 @@ def routes_from_attempts(
 def _entries(
     traces: Mapping[str, Sequence[NodeEvent]], writes: Mapping[Write, int]
 ) -> dict[int, str]:
-    """Return, for each acknowledged write, its log entry and the node that acknowledged it."""
+    """Map the op index of each acknowledged write to a text naming its node and log entry."""
     entries: dict[int, str] = {}
     for node in sorted(traces):
         for event in traces[node]:

@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNe
 from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
 
 AROUND_NS: Final = 2_000_000_000
-"""Messages are recorded if they departed within this time of a moment of interest."""
+"""A message is recorded if it was sent within this time of one of the requested ``moments``."""
 
 _KIND_OF: Final[dict[type, str]] = {
     **dict.fromkeys((PullEntries, PulledEntries, PullMismatch, PullTooOld), "entries"),
@@ -113,7 +113,7 @@ class _CapturingNetwork(SimulatedNetwork):
 
 
 def capture(plan: Plan, moments: Sequence[int]) -> tuple[Simulated, CapturedMessages]:
-    """Simulate ``plan`` and record its messages; that does not change the run."""
+    """Simulate ``plan``, recording the messages sent near ``moments``; the run is unaffected."""
     captured = CapturedMessages(moments)
     network = partial(_CapturingNetwork, captured=captured)
     return simulate(plan, make_network=network), captured

@@ -15,7 +15,7 @@ from hearsay.histories.op import FOREVER, SECOND, Op
 from hearsay.histories.quantities import describe_duration
 
 TEXT_MAX: Final = 200
-"""The number of characters shown of a value or reason; the history file has all of them."""
+"""Values and reasons are cut to this many characters; the history file has the full text."""
 
 
 def visible(text: str) -> str:

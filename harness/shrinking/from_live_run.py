@@ -1,4 +1,4 @@
-"""Find the simulated run that is closest to a live one: its calls and faults in virtual time.
+"""Convert a live run into a simulated one with the same calls and faults.
 
 No seed repeats a live run, since threads and networks decide its timing.  But the same calls can
 be made and the same faults injected in a simulated cluster.  Everything else is drawn from a seed,
@@ -64,7 +64,7 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
 
 
 def worlds(plan: Plan) -> Iterator[Plan]:
-    """Yield the plan, and then the same calls and faults with other seeds, without end."""
+    """Yield ``plan``, then an endless series of copies that differ only in their seeds."""
     yield plan
     seed = plan.config.seed
     while True:

@@ -136,7 +136,10 @@ def read_steps(directory: Path) -> dict[str, int]:
 
 
 def pytest_file(regression: Regression, data: str) -> str:
-    """Return the source of a pytest module that runs the file named ``data`` next to it."""
+    """Return the source of a pytest module for ``regression``.
+
+    The module loads the test from its own directory; ``data`` is the name of that JSON file.
+    """
     steps = "\n".join(f"    {line}" for line in regression.story)
     name = regression.config.bug or f"seed_{regression.config.seed}"
     expected = "" if regression.config.bug is None else "    assert REGRESSION.fails()\n"

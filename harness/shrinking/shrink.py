@@ -38,21 +38,21 @@ WORLDS: Final = 3
 """A promising candidate is also tried with this many other seeds."""
 
 SHORT: Final = 2_000 * MS
-"""The duration of a run is halved only while the result exceeds this, in nanoseconds."""
+"""Shrinking halves a run's duration only while the half is longer than this, in nanoseconds."""
 
 FEW_STEPS: Final = 30
 """The more expensive shrinking passes are tried only for runs with at most this many steps."""
 SHIFTS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
-"""Milliseconds by which faults are moved relative to calls, if the run has few steps."""
+"""The offsets, in milliseconds, to try when shifting all faults relative to the calls."""
 
 CHOICES_MAX: Final = 60
-"""Subsets of the steps are tried only while there are at most this many of one size."""
+"""All subsets of k steps are tried only if there are at most this many such subsets."""
 
 NODES_MIN: Final = 3
 """Smaller clusters tolerate no faults, so their failures prove nothing."""
 
 PREFERRED: Final = ("raft", "linearizable")
-"""Checkers that need the fewest steps to find something, the best first."""
+"""The checkers whose failures shrink to the fewest steps, in order of preference."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class Failure:
 
 
 def failures_in(verdicts: dict[str, Verdict]) -> tuple[Failure, ...]:
-    """Return each different failure once, the easiest to shrink first."""
+    """Return the distinct failures in ``verdicts``, those of ``PREFERRED`` checkers first."""
     found = dict.fromkeys(
         Failure(name, anomaly.kind)
         for name, verdict in verdicts.items()
@@ -359,7 +359,7 @@ class Shrinking:
             number += 1
 
     def _round(self) -> None:
-        """Round the times of all steps; once is enough, since it does not shorten the run."""
+        """Move the steps to round times, where the run still fails. One pass is enough."""
         if any(self.fails(simpler.rounded(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)):
             return
         number = 0

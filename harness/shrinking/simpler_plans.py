@@ -1,4 +1,4 @@
-"""Make plans simpler in many ways; ``shrink`` finds out whether the results still fail.  Pure."""
+"""Pure functions that derive simpler plans; ``shrink`` tests whether those still fail."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
 
 
 def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
-    """Return the plan with these faults; healing begins after the main phase and the last fault."""
+    """Replace the plan's faults; healing follows once the main phase and all faults have ended."""
     chosen = tuple(faults)
     last = max((step.at_ns + step.duration_ns for step in chosen), default=0)
     kinds = tuple(dict.fromkeys(kind_of(step.fault) for step in chosen))
@@ -121,7 +121,7 @@ def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
 
 
 def with_seed(plan: Plan, seed: int) -> Plan:
-    """Return the plan with the same calls and faults, but another seed, for the whole run."""
+    """Return the plan with ``seed`` as its only seed: per-stream seeds and branches are dropped."""
     return dataclasses.replace(
         plan, config=replace(plan.config, seed=seed, reseeded={}, branches={})
     )
@@ -155,7 +155,7 @@ def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
 
 
 def ended(plan: Plan, end: int) -> Plan:
-    """Return the plan without everything that begins at ``end`` (in nanoseconds) or later."""
+    """End the plan at ``end`` (nanoseconds): drop later steps, and cut active faults short."""
     faults = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, end - step.at_ns)))
         for step in faults_of(plan)
@@ -167,9 +167,9 @@ def ended(plan: Plan, end: int) -> Plan:
 
 
 def moments(plan: Plan) -> tuple[int, ...]:
-    """Return all times at which something begins or ends, ascending.
+    """Return the sorted, distinct times at which a call starts, or a fault starts or ends.
 
-    The last one is the end of the main phase.
+    The end of the main phase is added as the last item; later times are left out.
     """
     times: set[int] = {call.at_ns for call in calls_of(plan)}
     for step in faults_of(plan):
@@ -239,8 +239,8 @@ def fewer_workers(plan: Plan) -> Iterator[Plan]:
     """Yield plans with fewer workers, the fewest first.
 
     In the first plan one worker makes all calls. The other two leave out the workers without calls,
-    and renumber the rest: in the order of their first call, or so that each keeps the node that it
-    contacts first.
+    and renumber the rest. The second plan numbers them in the order of their first calls. The third
+    picks numbers so that each worker still contacts the same node first.
     """
     used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
     nodes = plan.config.nodes
@@ -275,7 +275,7 @@ def plain_names(plan: Plan) -> Plan:
 
 
 def simpler_calls(call: Call) -> Iterator[Call]:
-    """Yield calls that do less, the simplest first."""
+    """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
     match call:
         case CompareAndSet(key=key, replacement=value):
             yield Write(key, value)
@@ -289,7 +289,7 @@ def simpler_calls(call: Call) -> Iterator[Call]:
 # --- the world -----------------------------------------------------------------------------
 
 STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
-"""Every message takes a millisecond."""
+"""A network without randomness, in which every message takes one millisecond."""
 
 
 def calmer(plan: Plan) -> Iterator[Plan]:
@@ -434,7 +434,10 @@ def _better_weather(fault: BadWeather) -> Iterator[BadWeather]:
 
 
 def _rounder(time: int, least: int) -> Iterator[int]:
-    """Yield ``time`` rounded to 1 s, 100, 10 and 1 ms, unless unchanged or below ``least``."""
+    """Yield ``time`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
+
+    Skip results that are zero, less than ``least``, or equal to ``time``.
+    """
     for unit in (SECOND, 100 * MS, 10 * MS, MS):
         near = (time + unit // 2) // unit * unit
         if near >= max(least, 1) and time % unit:

@@ -49,7 +49,7 @@ from hearsay.workloads.client import outcome_of
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
 LOOK_INTERVAL: Final = Nanos(100_000_000)
-"""The time, in nanoseconds, between two checks whether the nodes agree."""
+"""The interval, in nanoseconds, at which to check whether the cluster has settled."""
 
 
 class SimulatedRun:
@@ -214,7 +214,7 @@ def _name(process: ProcessId) -> ClientId:
 
 
 def _run(work: Coroutine[Any, Any, None]) -> None:
-    """Run a coroutine of a simulated system, which never suspends."""
+    """Run ``work`` to completion without an event loop; it must never suspend."""
     with suppress(StopIteration):
         work.send(None)
         raise AssertionError("a coroutine of a simulated system must not suspend")

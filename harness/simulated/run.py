@@ -39,9 +39,10 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCl
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
 
 SETTLE_MAX: Final = Nanos(120_000_000_000)
-"""The time, in ns, that a healed cluster may take to settle: nodes may catch up entry by entry.
+"""The time limit, in nanoseconds, for a healed cluster to settle.
 
-The limit is generous, because waiting in virtual time costs little.
+The limit is generous, because nodes may catch up entry by entry, and waiting in virtual time costs
+little.
 """
 
 
@@ -49,7 +50,8 @@ The limit is generous, because waiting in virtual time costs little.
 class Plan:
     """Everything that determines a simulated run: equal plans give equal runs.
 
-    ``script`` lists the calls of the clients; without it their workload draws them from the seed.
+    ``script`` fixes the calls that clients make. If it is ``None``, the workload generates the
+    calls from the seed.
     """
 
     config: RunOptions
@@ -63,7 +65,7 @@ class Plan:
 
 
 def branched(plan: Plan, at_ns: int, seed: int) -> Plan:
-    """Return a plan that runs like ``plan`` until ``at_ns``, and then draws from ``seed``."""
+    """Return a plan that runs like ``plan`` until ``at_ns``, and is then reseeded with ``seed``."""
     earlier = {moment: other for moment, other in plan.config.branches.items() if moment < at_ns}
     config = structs.replace(plan.config, branches={**earlier, at_ns: seed})
     return replace(plan, config=config)
@@ -90,7 +92,7 @@ def read_plan(run: RunDirectory) -> Plan:
 
 
 def fitting_schedule(run: RunDirectory, config: RunOptions) -> Schedule:
-    """Return the faults that were planned for ``run``, to inject them into a run of ``config``.
+    """Read the fault schedule of ``run``, and check that it fits the cluster of ``config``.
 
     Raises:
         BadInput: ``schedule.json`` is broken, or does not fit the cluster.

@@ -1,4 +1,4 @@
-"""Convert what simulated nodes record to the node events that checkers take, without JSON."""
+"""Convert the trace events of simulated nodes to ``NodeEvent`` objects, bypassing JSON."""
 
 from __future__ import annotations
 
@@ -18,5 +18,5 @@ _TWINS: Final[dict[type, Callable[..., NodeEvent]]] = {
 
 
 def node_events(recorded: Sequence[tuple[int, TraceEvent]]) -> list[NodeEvent]:
-    """Return the recorded events, in the same order, as the types that checkers take."""
+    """Convert ``(time, event)`` pairs to the ``NodeEvent`` objects that checkers take, in order."""
     return [_TWINS[type(event)](at, *astuple(event)) for at, event in recorded]

@@ -12,7 +12,10 @@ from hearsay.histories.op import ProcessId
 from hearsay.system_under_test.control import SystemUnderTest
 
 DeathWatch = Callable[[str, str, tuple[str, ...]], None]
-"""Called with a node, how its process ended ("was killed by SIGSEGV"), and its last log lines."""
+"""A callback for a node's death: ``(node name, exit description, last log lines)``.
+
+The exit description is a text such as "was killed by SIGSEGV".
+"""
 
 
 class OperationClient(Protocol):
@@ -32,7 +35,7 @@ class OperationClient(Protocol):
 
 
 class RunningSystem(SystemUnderTest, Protocol):
-    """A system under test whose nodes run while its asynchronous context is entered.
+    """A system under test, as an async context manager: its nodes run inside ``async with``.
 
     ``on_death`` is called when the process of a node ends although the harness did not end it.
     The faults that can be injected depend on the further capabilities that the system implements
@@ -49,7 +52,7 @@ class RunningSystem(SystemUnderTest, Protocol):
         """Return a new client for ``process``; it asks node number ``contact`` first."""
 
     async def unreachable(self) -> str | None:
-        """Say which link does not work; return ``None`` if all of them do."""
+        """Describe a network link that does not work, or return ``None`` if all links work."""
 
     async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
         """Wait until the system is at rest; call it after all faults are healed.

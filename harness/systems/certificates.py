@@ -16,7 +16,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
 
 
 def make_security(directory: Path, nodes: Iterable[str], hosts: Iterable[str] = ()) -> Security:
-    """Make the certificates that ``directory`` lacks; return what clients need to connect.
+    """Create any missing certificates in ``directory``; return the TLS settings for clients.
 
     ``hosts`` are the machines on which the cluster serves HTTPS.
 

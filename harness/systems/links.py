@@ -14,8 +14,8 @@ from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 class Proxied:
     """A base class that implements ``Partitionable`` by proxies.
 
-    Subclasses set ``_proxies``, and ``_hides_calls``: why proxies cannot tell the system's calls
-    apart, ``None`` if they can.
+    Subclasses must set ``_proxies`` and ``_hides_calls``. The latter is ``None`` if proxies can
+    recognize individual calls in the traffic; otherwise it is a text that says why they cannot.
     """
 
     _proxies: ProxyLayer
@@ -48,7 +48,7 @@ class Proxied:
         return await self._proxies.heal()
 
     async def _clients_cut_off(self, nodes: Iterable[str]) -> str | None:
-        """Say which of ``nodes`` clients cannot connect to; return ``None`` if there is none."""
+        """Describe the first of ``nodes`` that clients cannot reach, or return ``None``."""
         for node in nodes:
             try:
                 _, writer = await asyncio.open_connection(*self._proxies.address(CLIENTS, node))

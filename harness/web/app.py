@@ -32,7 +32,7 @@ CAMPAIGNS_MAX: Final = 200
 
 _STATIC: Final = {"hearsay.css": "text/css", "hearsay.js": "text/javascript"}
 _DIGITS_MAX: Final = 9
-"""The most digits of a number in a query.  SQLite and ``int`` have limits, too."""
+"""The most digits allowed in a numeric query parameter; huge numbers would break SQLite."""
 _FILTERS: Final = tuple(RunFilter.__dataclass_fields__)
 
 
@@ -177,7 +177,7 @@ def _filter(query: QueryParams) -> RunFilter:
 
 
 def _number(query: QueryParams, name: str) -> int:
-    """Return the positive number ``name`` of a query; 1 if it is not given."""
+    """Return the query parameter ``name`` as a positive integer; the default is 1."""
     text = query.get(name, "1")
     if not text.isdecimal() or len(text) > _DIGITS_MAX or int(text) == 0:
         raise HTTPException(400, f"{name}: {text!r} is not a positive number.")

@@ -58,7 +58,7 @@ class Lines:
 
     Attributes:
         shown: Line numbers, counted from 1, and the lines.
-        more: The number of the first line that did not fit, if there is one.
+        more: The line number at which the next page starts; ``None`` on the last page.
     """
 
     shown: tuple[tuple[int, str], ...]
@@ -66,7 +66,7 @@ class Lines:
 
 
 def lines_of(path: Path, first: int, text: str) -> Lines:
-    """Return the lines from number ``first`` on that contain ``text``, at most ``LINES_MAX``."""
+    """Return up to ``LINES_MAX`` lines that contain ``text``, starting at line number ``first``."""
     shown: list[tuple[int, str]] = []
     for number, line in _decoded(path):
         if number < first or text not in line:

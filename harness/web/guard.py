@@ -1,4 +1,4 @@
-"""Protect the pages: they only read, serve only this machine, and run no scripts but their own."""
+"""Keep the web pages read-only and local to this machine, and forbid foreign scripts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ POLICY: Final = (
     " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
 STORED_POLICY: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
-"""The policy of a page from the store: it runs in a sandbox, and can request nothing from here."""
+"""The Content-Security-Policy for stored HTML files: a sandbox, cut off from this site's origin."""
 
 _HEADERS: Final = {
     "x-content-type-options": "nosniff",

@@ -183,10 +183,10 @@ def _measured(history: History) -> tuple[FunctionRow, ...]:
 def _rows(
     left: Mapping[str, str], right: Mapping[str, str], meaning: Callable[[str], str]
 ) -> tuple[ComparisonRow, ...]:
-    """Return a row for each name on either side.
+    """Return a comparison row for each key of ``left`` or ``right``.
 
-    ``meaning`` reduces a text to the part whose difference matters: latencies, for instance, differ
-    from run to run anyway.
+    A row counts as different only if ``meaning`` gives different results for its two texts. This
+    lets callers ignore noise, such as latencies.
     """
     pairs = [(name, left.get(name, ""), right.get(name, "")) for name in {**left, **right}]
     return tuple(

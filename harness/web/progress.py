@@ -49,8 +49,8 @@ class Progress(Struct, frozen=True, kw_only=True):
         ok, failed, unknown: The number of operations with each outcome.
         leader: The node that was elected last, with its term; empty if no trace shows an election.
         faults: The faults that are active now.
-        seconds: The number of answers in each of the latest seconds, and whether a fault was
-            active.
+        seconds: One pair for each recent second: the number of ok operations, and whether a fault
+            was active.
         events: The latest faults and notes in words, the newest last.
         judged: True if the verdict is stored, so that nothing more will come.
     """
@@ -76,7 +76,7 @@ def is_under_way(run: RunDirectory) -> bool:
 
 
 class _Growing:
-    """A file that is read while it grows, each line once."""
+    """Follows a growing file, like ``tail -f``, and returns each complete line once."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

@@ -1,9 +1,9 @@
 """The state of a whole cluster between two search steps (conversations), without node names.
 
-Only a leader's state refers to other nodes: it has each node's latest reported log position. Here
-that report is stored with the node that sent it, under the leader's term, which identifies the
-leader. So a cluster is a multiset of node states, and clusters that differ only in their names are
-equal.
+Only a leader's state refers to other nodes: it has each node's latest reported log position. This
+module stores each such report with its sender instead, keyed by the leader's term (a term has only
+one leader). So a cluster is a multiset of node states, and clusters that differ only in their names
+are equal.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Report, Res
 class CensusNode(NamedTuple):
     """A node's state between two conversations; all fields but ``heard`` are as in ``Rest``.
 
-    ``heard`` pairs the term of each leader with the latest report that it has from this node.
+    ``heard`` has a pair for each leader that has heard from this node: the leader's term, and the
+    latest ``Report`` that the leader received from this node.
     """
 
     term: int = 0

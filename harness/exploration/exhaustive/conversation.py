@@ -17,7 +17,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, Me
 
 
 class Opening(Enum):
-    """The event that starts a conversation; it happens to the first of the nodes that take part."""
+    """The event that starts a conversation. It happens to the first node in ``members``."""
 
     TIME_OUT = "timeout"
     """The node times out: it has not heard from a leader or, if it leads, from a majority."""
@@ -50,8 +50,8 @@ class ConversationEnd(NamedTuple):
 
     Attributes:
         committed: The longest log that any member considers committed.
-        read: The log from which a client's read was answered, if there was an answer.
-        broken: The rule that a single member broke on its own, or "".
+        read: The log prefix that a client's read reflected; ``None`` if no read was answered.
+        broken: The name of a broken per-node rule, such as one vote per term; "" if none.
     """
 
     rests: tuple[Rest, ...]
@@ -102,9 +102,10 @@ def converse(
 ) -> Iterator[tuple[int, bool]]:
     """Deliver messages among ``members``; yield once at the start, and after each delivery.
 
-    Messages arrive in the order in which they were sent, except those numbered in ``lost``. Yield
-    the number of the delivered message, and whether it is an answer with another message behind it
-    on the same link. If so, the caller can try again with that answer in ``lost``.
+    Messages arrive in the order in which they were sent, except those numbered in ``lost``. Each
+    item is ``(number, is_race)``: the number of the delivered message (0 at the start), and whether
+    it is a reply while a later message is in flight on the same link. In that case the caller can
+    simulate overtaking by running the conversation again with ``number`` in ``lost``.
     """
     speaker = members[0]
     match opening:

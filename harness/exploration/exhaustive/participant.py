@@ -50,7 +50,7 @@ from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
 
 MOMENT: Final = Nanos(MS)
-"""The step of a node's clock per event: enough to time out requests, but not elections."""
+"""A node's clock advances this much per event: requests time out, but elections do not."""
 SILENCE: Final = Nanos(10_000_000 * MS)
 """The time after which a node has forgotten its contacts, and its lease promises have expired."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
@@ -94,7 +94,9 @@ class NodeTemplate:
 
 
 class Participant:
-    """A node with its host and its ports, in the state that it had between two conversations.
+    """A real node, rebuilt from a saved ``Rest`` state for one conversation.
+
+    This object also acts as the node's clock, network, storage and trace recorder.
 
     Attributes:
         sent: The messages that it sent while handling the latest event.
@@ -203,10 +205,9 @@ class Participant:
         return tuple(reports)
 
     def broken_rule(self, *, crashes: bool) -> str:
-        """Return the first rule that the node broke by itself, or "".
+        """Return the name of the first per-node rule that this node broke, or "" if it broke none.
 
-        If ``crashes`` is set, it also breaks a rule if its disk would return something other than
-        what was written.
+        If ``crashes`` is set, also check that the node's storage reads back what was written.
         """
         if crashes and self._storage is not None:
             held = self._storage.load()

@@ -23,7 +23,7 @@ Number: TypeAlias = int
 """The number of a node: 0 for n0, 1 for n1, and so on."""
 
 LIFE: Final = Incarnation(2)
-"""The incarnation (count of starts) on the disk of every node between two conversations.
+"""The incarnation (number of starts) that is on a node's disk when a conversation begins.
 
 The reports that leaders hold are from an earlier incarnation.
 """
@@ -32,8 +32,8 @@ The reports that leaders hold are from an earlier incarnation.
 class Slot(NamedTuple):
     """One log entry, reduced to its term and whether a client requested it.
 
-    Only one node writes in a term, and it never writes a slot twice. So a slot and its index
-    identify the entry.
+    Only one node writes in a term, and it never writes to an index twice. So the term and the log
+    index identify the entry.
     """
 
     term: int
@@ -54,7 +54,7 @@ class Report(NamedTuple):
 
 
 class Rest(NamedTuple):
-    """A node between two conversations: what its disk holds and, if it leads, what it has heard.
+    """A node's state between two conversations: its disk, its role, and a leader's reports.
 
     ``voted`` says that it gave its vote in ``term``. The recipient does not matter, because no
     candidate asks twice in one term.

@@ -1,8 +1,8 @@
-"""Write and parse schedules, and replay them on nodes that persist from step to step.
+"""Format and parse the schedules of the exhaustive search, and replay them to confirm them.
 
-The search builds new nodes for every conversation. A replay uses the nodes of directed schedules
-instead, and their traces and answers are checked. So what the search finds is confirmed by code
-that the search does not use.
+The search builds new nodes for every conversation. A replay keeps one cluster throughout, as
+directed schedules do, and checks its traces and answers. So independent code confirms each finding
+of the search.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _OPENINGS: Final = {opening.value: opening for opening in Opening}
 
 
 def written(schedule: Sequence[Conversation]) -> str:
-    """Return a text that ``parsed`` reads, as in ``timeout n0 n2 6; call n0 n2 5 -2``.
+    """Render ``schedule`` as text, like ``timeout n0 n2 6; call n0 n2 5 -2``; see ``parsed``.
 
     A step consists of the event that starts it, the nodes that take part, the number of the last
     message that arrives, and the numbers of earlier messages that are lost, each after a minus.
@@ -50,7 +50,7 @@ def written(schedule: Sequence[Conversation]) -> str:
 
 
 def parsed(text: str, nodes: int) -> tuple[Conversation, ...]:
-    """Return the schedule that ``text`` describes, for a cluster of this many ``nodes``.
+    """Parse the output of ``written``; ``nodes`` is the number of nodes in the cluster.
 
     Raises:
         BadInput: A step is malformed, or names a node that the cluster does not have.
@@ -107,7 +107,7 @@ class Stage(JudgedWorld):
         self._broken: dict[str, None] = {}
 
     def judge(self) -> tuple[str, ...]:
-        """Restart all nodes, which shows what they lost, and return all rules that were broken."""
+        """Restart all nodes to expose lost data, then return the names of all broken rules."""
         for actor in self.actors.values():
             actor.crash()
             actor.start()

@@ -35,9 +35,9 @@ class Scope:
     """The bounds of a search, which determine the schedules that it tries.
 
     Attributes:
-        entries: The number of different entries written by clients that the logs may hold at a
-            time.
-        terms: The last term for which a node campaigns.
+        entries: Clients write only while all logs together hold fewer distinct client entries than
+            this.
+        terms: The highest term in which an election may be held.
         crashes: If true, check that a restarted node would read back what it has written.
         mutant: The bug that all nodes have.
     """
@@ -50,11 +50,14 @@ class Scope:
 
 
 State: TypeAlias = tuple[int, ...]
-"""The sorted IDs of the members' states, followed by the ID of the longest log ever committed."""
+"""A cluster's state: the sorted IDs of its ``CensusNode`` values, then the committed log's ID.
+
+``Search`` assigns the IDs. The committed log is the longest log that was ever committed.
+"""
 
 
 class Transition(NamedTuple):
-    """The result of a conversation; ``broken`` names the rule that it breaks, or is ""."""
+    """A conversation and the cluster's state after it; ``broken`` names a broken rule, or is ""."""
 
     conversation: Conversation
     members: Sequence[CensusNode]
@@ -101,8 +104,9 @@ class Search:
     def run(self, is_over: Callable[[int], bool], tell: Callable[[Explored], None]) -> Explored:
         """Search until nothing new can be reached, or a rule is broken.
 
-        ``is_over`` is given the number of states, and ends the search by returning true.
-        ``tell`` is called with the progress whenever all states of one depth have been expanded.
+        The callback ``is_over`` gets the number of states seen so far, and can return true to stop
+        early. ``tell`` is called with the progress whenever all states of one depth have been
+        expanded.
         """
         frontier, steps = list(self.before), 0
         while frontier:
@@ -147,7 +151,7 @@ class Search:
         return Explored(states=len(self.before), conversations=len(self._endings), steps=steps)
 
     def _way_to(self, state: State, last: State, broken: str) -> tuple[Conversation, ...]:
-        """Return a schedule that leads to ``state`` and from there to ``last``.
+        """Return a schedule that leads from the initial state to ``state``, and then to ``last``.
 
         States do not record node names, so the steps are replayed with named nodes.
         The last step breaks the rule ``broken``, and none before it breaks any.
@@ -233,5 +237,5 @@ class Search:
 
 
 def _lacks(read: Log, committed: Log) -> bool:
-    """Return whether a read missed a committed write of a client."""
+    """Return whether the log prefix ``read`` lacks a client write that is in ``committed``."""
     return any(slot.requested for slot in committed[len(read) :])

@@ -73,7 +73,7 @@ class Client:
         return self.seen[key][0]
 
     def commit(self) -> int:
-        """Write if nothing that was read has changed since; return the revision, or 0 if not."""
+        """Commit ``self.written``; return the new revision, or 0 if a key in ``seen`` changed."""
         seen = ((encoded(key), revision) for key, (_, revision) in self.seen.items())
         same = [{"key": key, "target": "MOD", "mod_revision": since} for key, since in seen]
         new = ({"key": encoded(key), "value": encoded(self.written[key])} for key in self.written)
@@ -82,7 +82,7 @@ class Client:
         return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
-        """Return the node's events under `log` from revision `start` on: revision, value ..."""
+        """Return the events of `log` from revision `start` on, flat: (revision, value, ...)."""
         keys = {"key": encoded(f"{log}/0"), "range_end": encoded(f"{log}/9")}
         held = self.ask("kv/range", {**keys, "serializable": True}).get("kvs", ())
         newest = max((int(each["mod_revision"]) for each in held), default=0)

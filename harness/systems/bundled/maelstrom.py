@@ -79,7 +79,7 @@ class Client(MaelstromClient):
         return Ok()
 
     def state(self) -> Any:
-        """Return the only set that the node has, or its only counter."""
+        """Read the node's whole state: the sorted elements of its set, or its counter's value."""
         state = self.ask("read")["messages" if self.workload == "broadcast" else "value"]
         return sorted(state) if isinstance(state, list) else state
 

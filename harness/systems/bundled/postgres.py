@@ -134,7 +134,7 @@ class Postgres(System):
         return nodes[0]
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Wait until the replicas have everything that the primary has written."""
+        """Say which replica lags behind the primary; return ``None`` if all have caught up."""
         with connected(self.primary_of(nodes[0])) as primary:
             (written,) = primary.execute("select pg_current_wal_flush_lsn()").fetchone()
         for node in nodes[1:]:

@@ -76,7 +76,7 @@ class Client:
 
 
 def numbers(answer: Any) -> Any:
-    """Return the number, or the numbers, that Redis keeps as text."""
+    """Convert Redis's text answer to an int or a list of ints; ``None`` stays ``None``."""
     if isinstance(answer, list):
         return list(map(int, answer))
     return None if answer is None else int(answer)
@@ -127,7 +127,7 @@ class RedisWithSentinel(System):
         return None
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Wait until there is one master that all follow, and the Sentinels know each other."""
+        """Return ``None`` if all follow one master and the Sentinels have met; else say why not."""
         roles = {node.name: redis.Redis(port=node.port()).info("replication") for node in nodes}
         masters = [name for name, role in roles.items() if role["role"] == "master"]
         if len(masters) != 1:

@@ -1,6 +1,6 @@
-"""Split messages of ExchangeRPC into the calls they hold, so that proxies can disturb single calls.
+"""Split ExchangeRPC messages into individual calls, so that proxies can disturb each one.
 
-Nodes put many frequent calls into the messages of one gRPC stream.
+ExchangeRPC is a gRPC stream over which nodes multiplex their frequent calls, several per message.
 """
 
 from __future__ import annotations

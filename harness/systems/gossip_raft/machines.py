@@ -17,17 +17,17 @@ from hearsay.system_under_test.names import NodeId
 
 
 class MachineFaults:
-    """A base class that implements ``Skewable``, ``DiskFaulty``, ``Powered``, ``Damageable`` and
-    ``Crashable``.
+    """A mixin that injects clock, disk, power, file-damage and crash faults into live nodes.
 
-    Subclasses set ``_processes``.  Running nodes are told on their standard input what is wrong
-    with their clocks and disks; files are damaged only while their node is not running.
+    It implements ``Skewable``, ``DiskFaulty``, ``Powered``, ``Damageable`` and ``Crashable``.
+    Subclasses set ``_processes``. Clock and disk faults are sent to a running node as commands on
+    its standard input; files are damaged only while their node is not running.
     """
 
     _processes: ClusterProcesses
 
     def __init__(self, rng: random.Random) -> None:
-        """Remember ``rng``, which draws what is damaged on disk."""
+        """Keep ``rng`` for the random choices of file damage."""
         self._damage_rng: Final = rng
         self._hurt: set[NodeId] = set()
         """Nodes whose disks were lost or damaged, and which have not been started since."""
@@ -50,7 +50,7 @@ class MachineFaults:
         await self._processes.nodes[node].lift(condition)
 
     async def clock_off_ns(self, node: NodeId) -> int:
-        """Return by how many nanoseconds the clock of ``node`` is ahead; the node must run."""
+        """Return how many nanoseconds the clock of ``node`` is ahead; it must be running."""
         return await self._processes.nodes[node].clock_off_ns()
 
     async def heal_clock(self, node: NodeId) -> None:
@@ -108,8 +108,8 @@ class MachineFaults:
     async def _obstacle(self, node: NodeId, *, stays: bool) -> str | None:
         """Return why ``node`` must not lose its disk or its membership; ``None`` if it may.
 
-        No cluster survives the loss of a majority.  ``stays`` means that the node remains a
-        member, and loses only its disk.
+        No cluster survives the loss of a majority. Pass ``stays=True`` if the node would only lose
+        its disk, and ``False`` if it would be removed from the cluster.
         """
         statuses = await self.statuses()
         sound = [

@@ -203,10 +203,10 @@ class LiveSystem(Proxied, MachineFaults):
         return await self._administer(TransferLeadership(target), "leadership was handed over")
 
     async def _administer(self, request: Administration, success: str) -> Evidence:
-        """Ask the leader for a change, directly and not through a proxy.
+        """Send ``request`` directly to the leader; report the text ``success`` if it succeeds.
 
-        The nodes still reach each other through proxies: the addresses in their configuration
-        overrule those of the membership.
+        The nodes still reach each other through proxies: peer addresses in a node's configuration
+        take precedence over the direct addresses in a membership change.
         """
         async with Administrator(self._addresses, self._cluster, self._security) as administrator:
             try:
@@ -225,10 +225,10 @@ class LiveSystem(Proxied, MachineFaults):
         return {status[0]: status[1] for status in answers if status is not None}
 
     async def unreachable(self) -> str | None:
-        """Say which link does not work; return ``None`` if all of them do.
+        """Describe a network link that does not work, or return ``None`` if all links work.
 
-        A link between nodes works if its target has recently heard from its source, a link from
-        clients if the node behind the proxy accepts a connection.
+        A link between nodes works if its target has recently heard from its source. A link from the
+        clients to a node works if a connection to its proxy can be opened.
         """
         problem = disconnection(self.nodes, await self.statuses())
         return problem or await self._clients_cut_off(self.nodes)

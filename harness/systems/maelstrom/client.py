@@ -39,7 +39,7 @@ class MaelstromError(Exception):
 
 
 class FieldMissing(Exception):
-    """A node's answer lacks a field, so that nobody knows what the node did."""
+    """A node's answer lacks a required field, so the outcome of the call is unknown."""
 
 
 class _Answer(dict[str, Any]):
@@ -57,7 +57,7 @@ class MaelstromClient:
     """A client of one node, which sends one request at a time."""
 
     def __init__(self, node: Node) -> None:
-        """Connect to ``node``, which ``MaelstromNetwork.command`` runs."""
+        """Connect to ``node``, which must have been started with ``MaelstromNetwork.command``."""
         self._names = {"src": f"c{next(_NUMBERS)}", "dest": node.name}
         self._sent = 0
         self._connection = socket.create_connection((node.host, node.port()))

@@ -1,4 +1,4 @@
-"""Run a node that reads its messages from stdin and writes them to stdout, and relay them.
+"""Run a Maelstrom node as a child process, and relay its stdin and stdout over TCP.
 
     python -m hearsay.harness.systems.maelstrom.host --plan JSON
 
@@ -27,11 +27,11 @@ import msgspec
 LINE_MAX: Final = 1 << 26
 """The longest message, in bytes."""
 UNSENT_MAX: Final = 1 << 26
-"""The number of bytes that may wait for one receiver; further messages are dropped."""
+"""The most bytes to buffer for one receiver; further messages to it are dropped."""
 GREETING_MAX_S: Final = 10.0
-"""The time, in seconds, that a node may take to answer one of its first messages."""
+"""The time limit, in seconds, for a node to answer a start-up message such as ``init``."""
 HARNESS: Final = "hearsay"
-"""The sender of the first messages."""
+"""The "src" of start-up messages such as ``init``."""
 
 
 class NodeLaunch(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,8 +41,8 @@ class NodeLaunch(msgspec.Struct, frozen=True, kw_only=True):
         name: The node's name.
         listen: The address on which this process takes messages for the node.
         program: The node's program and its arguments.
-        greetings: The bodies of its first messages.  Each must be answered before the next is sent,
-            and all of them before anybody else can reach the node.
+        greetings: The bodies of its start-up messages, such as ``init``. Each must be answered
+            before the next is sent, and all of them before anybody else can reach the node.
         ways: The addresses of all other nodes and services by their names.
     """
 
@@ -61,7 +61,7 @@ class Way:
     """The connection to one receiver.  It is opened on demand, and reopened after it breaks."""
 
     def __init__(self, address: str, hear: Callable[[bytes], Awaitable[None]]) -> None:
-        """Remember where the receiver is; ``hear`` is given the messages that it sends back."""
+        """Keep the receiver's ``address``; the callback ``hear`` gets each line it sends back."""
         self._address = address
         self._hear = hear
         self._waiting: list[bytes] = []
@@ -100,7 +100,7 @@ class MaelstromHost:
         self._answered = asyncio.Event()
 
     async def greet(self) -> None:
-        """Send the first messages; raise ``NodeFailed`` if one of them is not answered."""
+        """Send the start-up messages; raise ``NodeFailed`` if one is not answered in time."""
         for number, body in enumerate(self._plan.greetings, 1):
             message = {"src": HARNESS, "dest": self._plan.name, "body": {**body, "msg_id": number}}
             self._answered.clear()
@@ -112,14 +112,14 @@ class MaelstromHost:
                 raise NodeFailed(late) from None
 
     async def hear(self, line: bytes) -> None:
-        """Give a message to the node."""
+        """Write one message to the node's stdin."""
         assert self._process.stdin is not None
         with suppress(ConnectionError):  # The node has ended, which ``carry`` notices.
             self._process.stdin.write(line)
             await self._process.stdin.drain()
 
     async def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Take the messages of a client or of another node's host."""
+        """Handle a connection from a client or another node: pass each line to the node's stdin."""
         sender = ""
         with suppress(OSError, ValueError, asyncio.CancelledError):  # It is cancelled at the end.
             while line := await reader.readline():
@@ -131,7 +131,7 @@ class MaelstromHost:
         writer.close()
 
     async def carry(self) -> None:
-        """Pass on the node's messages until it ends; raise ``NodeFailed`` at a malformed line."""
+        """Deliver each line that the node prints; raise ``NodeFailed`` if one is malformed."""
         assert self._process.stdout is not None
         while line := await self._process.stdout.readline():
             try:

@@ -20,7 +20,7 @@ HOST: Final = "hearsay.harness.systems.maelstrom.host"
 
 
 class MaelstromNetwork:
-    """Carries the messages of nodes that read them from stdin and write them to stdout.
+    """The network for Maelstrom nodes, which send and receive messages on stdout and stdin.
 
     Nodes reach each other through Hearsay's proxies, so that faults act on their messages.  They
     also reach Maelstrom's services ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``, which no

@@ -50,7 +50,7 @@ def changed(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
 
 
 def key_of(body: Body) -> str:
-    """Return the key of a request, which may be any value, as a text."""
+    """Return the request's key as canonical JSON text, since a key may be any JSON value."""
     return json.dumps(body.get("key"), sort_keys=True)
 
 
@@ -135,7 +135,7 @@ class TimestampOracle:
 
 
 def all_services(rng: random.Random) -> dict[str, Callable[[str, Body], dict[str, Any]]]:
-    """Return the function that answers for each service, by its name."""
+    """Map each service's name to its handler: ``(client, request body) -> answer body``."""
     return {
         "lin-kv": LinearizableStore().answer,
         "seq-kv": SequentialStore(rng).answer,

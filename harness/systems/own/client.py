@@ -36,7 +36,7 @@ _NOT_TEXTS: Final = (bytes, bytearray, Decimal)
 class GuardedClient:
     """A user's client of one node, which connects at its first call.
 
-    If connecting fails, the call has failed, since it was certainly not executed.
+    If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.
     """
 
     def __init__(self, system: GuardedSystem, node: Node) -> None:
@@ -52,7 +52,7 @@ class GuardedClient:
 
     @property
     def asked(self) -> str:
-        """Return the node that the client says it asked (``Client.asked``), or else its own."""
+        """Return the node named by the user's ``Client.asked``, or else this client's own node."""
         # A static lookup runs no code of the user, which could block.
         named = getattr_static(self._latest, "asked", None)
         return named if isinstance(named, str) and named in self._node.members else self._node.name
@@ -117,7 +117,7 @@ class GuardedClient:
 
 
 class RoutedClient:
-    """The clients of one process, one for each node that it asks."""
+    """The client of one process: it routes each call to a node, with one connection per node."""
 
     def __init__(
         self,
@@ -126,13 +126,13 @@ class RoutedClient:
         serving: Container[str],
         choose: Callable[[], str],
     ) -> None:
-        """Make clients when they are needed.
+        """Prepare to create a ``GuardedClient`` for each node on first use.
 
         Args:
             system: The system whose clients these are.
             nodes: All nodes by their names, with the ports where clients reach them.
-            serving: The names of the nodes that run now.
-            choose: Names the node for the next call.
+            serving: The names of the running nodes; the caller keeps this up to date.
+            choose: A callback that returns the name of the node for the next call.
         """
         self._chosen = ""
         self._system = system
@@ -149,8 +149,9 @@ class RoutedClient:
     async def call(self, call: Call) -> Outcome:
         """Make ``call`` to one node and return its outcome.
 
-        If the node is known to be down, and there is no connection to it, the call has failed.  (A
-        proxy would accept the connection, and the driver could not tell whether anything was sent.)
+        If the node is known to be down, and there is no connection to it, return ``Failed`` without
+        trying. (The proxy would accept the connection, and the outcome would then be
+        indeterminate.)
         """
         self._chosen = self._choose()
         if self._chosen not in self._clients:

@@ -1,7 +1,7 @@
 """Load a user's system, and check before a run that it can do what the run needs.
 
-A system is in ``store.py``, ``store.py:NAME`` or ``package.module:NAME``, or comes with Hearsay and
-has a bare name: ``etcd``.
+``--system`` names a system as ``store.py``, ``store.py:NAME`` or ``package.module:NAME``. Systems
+that come with Hearsay have bare names, such as ``etcd``.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _MEANS: Final[Mapping[type, tuple[str, ...]]] = {
 def prepare(
     config: RunOptions, schedule: Schedule, given: System | None = None
 ) -> tuple[System | None, RunOptions]:
-    """Load the system that a run names, change its options, and check that it fits the run.
+    """Load the system of ``config``, apply the ``--set`` values, and check that it fits the run.
 
     Args:
         config: The options of the run.
@@ -68,10 +68,10 @@ def prepare(
 
 
 def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
-    """Return the ``typed`` options of a live run, completed by the defaults of its system.
+    """Return the options that the user gave (``typed``), plus the system's own defaults.
 
-    The result always names a workload, because ``--option`` is read according to it.  ``given`` is
-    the system, if it is already loaded.  Raises what ``load_system`` raises.
+    The result always names a workload, because parsing ``--option`` depends on the workload.
+    ``given`` is the system, if it is already loaded. Raises what ``load_system`` raises.
     """
     chosen = {name: value for name, value in typed.items() if value is not None}
     workload, nodes = OPTIONS["workload"].default, None
@@ -159,7 +159,7 @@ def _require_complete(system: System) -> None:
 
 
 def _is_outside(glob: str) -> bool:
-    """Return whether ``glob`` may name files outside the directory to which it is relative."""
+    """Return whether ``glob`` is empty, absolute or has "..", so may escape its base directory."""
     return not glob or PurePath(glob).is_absolute() or ".." in PurePath(glob).parts
 
 
@@ -224,7 +224,7 @@ def _imported(place: str) -> ModuleType:
 
 
 def _is_name_of(path: Path) -> bool:
-    """Return whether the stem of ``path`` is a module name that stands for no other file."""
+    """Return whether ``path`` can be imported under its stem without shadowing another module."""
     if not path.stem.isidentifier() or path.stem == "__main__":
         return False
     spec = importlib.util.find_spec(path.stem)

@@ -8,14 +8,14 @@ FIRST_CALLS: Final = 20
 
 
 class FirstCalls:
-    """Collects the errors in a client's own code, until the first call that ends without one."""
+    """Collects the bugs that a user's client raises, until one call ends without such a bug."""
 
     def __init__(self) -> None:
         self._mistakes: list[str] = []
         self._is_over = False
 
     def ended(self, mistake: str | None) -> None:
-        """Record the end of a call; ``mistake`` is the client's bug that ended it, if one did."""
+        """Record that a call ended; ``mistake`` describes a bug in the client, or is ``None``."""
         if mistake is None:
             self._is_over = True
         elif not self._is_over and len(self._mistakes) < FIRST_CALLS:
@@ -24,7 +24,8 @@ class FirstCalls:
     def problem(self, *, at_least: int = FIRST_CALLS) -> str | None:
         """Return why the client is broken; ``None`` if that is not certain.
 
-        It is certain when ``at_least`` calls have ended, each with an error in the client's code.
+        It is certain if at least ``at_least`` calls have ended, and every call so far hit a bug in
+        the client's code.
         """
         if self._is_over or len(self._mistakes) < at_least:
             return None

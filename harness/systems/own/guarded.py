@@ -37,12 +37,12 @@ QUESTION_MAX_S: Final = 5.0
 
 
 class GuardedSystem:
-    """A user's ``System``.  Its coroutines run in an event loop of their own, the rest in threads.
+    """Wraps a user's ``System``: coroutines run in a separate event loop, functions in threads.
 
     Attributes:
         system: The system itself.
-        wrong: The mistake in the user's code, once it is certain.
-        on_wrong: Called with the same text as soon as it is known.
+        wrong: A description of the first bug found in the user's code; ``None`` until then.
+        on_wrong: A callback that gets ``wrong`` as soon as it is set.
         has_answered: True if any call of any client has ended with ``Ok``.
     """
 
@@ -73,7 +73,7 @@ class GuardedSystem:
     def check(self) -> None:
         """Raise ``UserCodeFailed`` if the user's code is wrong and no call was answered.
 
-        After an answer there is something to judge, so the run is judged first.
+        If any call was answered, the history is worth checking, so the error is reported later.
         """
         if self.wrong is not None and not self.has_answered:
             raise UserCodeFailed(self.wrong)
@@ -149,7 +149,7 @@ class GuardedSystem:
         """Return why ``node`` does not serve yet; ``None`` if it does.
 
         Raises:
-            UserCodeFailed: ``System.ready`` gave no answer.
+            UserCodeFailed: ``System.ready`` timed out or has a bug.
         """
         try:
             answer = await self._answer(self.system.ready, node)
@@ -168,10 +168,10 @@ class GuardedSystem:
         return self._text_or_none("leader", answer)
 
     async def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Return what keeps the system from being at rest; ``None`` if nothing does.
+        """Return why the system has not settled yet, or ``None`` if it has.
 
         Raises:
-            UserCodeFailed: ``System.unsettled`` gave no answer.
+            UserCodeFailed: ``System.unsettled`` timed out, has a bug, or returned a wrong type.
         """
         try:
             answer = await self._answer(self.system.unsettled, self._asked_about(nodes))
@@ -206,7 +206,7 @@ class GuardedSystem:
         return await self._loop.run(_awaited, answer) if inspect.isawaitable(answer) else answer
 
     def ended(self, outcome: Outcome, mistake: str | None = None) -> None:
-        """Record how a call ended; ``mistake`` is the client's bug that ended it, if one did."""
+        """Record a call's outcome; ``mistake`` describes a bug in the client, or is ``None``."""
         self.has_answered |= isinstance(outcome, Ok)
         self._first.ended(mistake)
         if (problem := self._first.problem()) is not None:
@@ -236,11 +236,11 @@ class GuardedSystem:
             raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
 
     async def _answer(self, question: Callable[..., Any], about: object) -> Any:
-        """Ask the user's code one question about the nodes, within ``QUESTION_MAX_S``.
+        """Call the user's method ``question`` with ``about``, with the timeout ``QUESTION_MAX_S``.
 
         Raises:
             _NotReached: The driver or the network failed, so a node cannot be reached.
-            UserCodeFailed: There was no answer.  If the code itself is wrong, it is blamed, too.
+            UserCodeFailed: The method timed out or has a bug. A bug is also passed to ``blame``.
         """
         name = f"{question.__name__}()"
         try:
@@ -271,7 +271,7 @@ class GuardedSystem:
 
 
 class _NotReached(Exception):
-    """A question about nodes has no answer, because one of them cannot be reached."""
+    """The user's ``ready``, ``leader`` or ``unsettled`` failed because a node is unreachable."""
 
 
 async def _awaited(answer: Awaitable[Any]) -> Any:

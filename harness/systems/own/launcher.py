@@ -33,13 +33,14 @@ from hearsay.system_under_test.processes.owner import read_as_owner
 POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
-"""The number of searches for survivors. A process stuck on a broken disk cannot be killed."""
+"""The most rounds of finding and killing leftover processes; one stuck in I/O may never die."""
 
 MARK: Final = "HEARSAY_NODE"
 """The environment variable by which the guard recognizes the processes of a node.
 
-They inherit it from the program.  PostgreSQL's processes overwrite their environment, so the mark
-is also the name of the program's standard input, an empty file in memory.
+The processes inherit it from the program. But some overwrite their environment, as PostgreSQL's do.
+So the program's standard input is an empty in-memory file (memfd) named after the variable and its
+value, and the guard looks for that, too.
 """
 
 
@@ -82,7 +83,7 @@ def _become(user: str, environment: dict[str, str]) -> None:
 
 
 def _leave_guard(program: int, harness: int, listens: str) -> None:
-    """Start the guard by forking twice, so that the program has no child that it did not start."""
+    """Start the guard with a double fork, so that it is not a child of the user's program."""
     if (between := os.fork()) != 0:
         os.waitpid(between, 0)
         return

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 LINE_MAX: Final = 500
-"""The number of characters of a line that are reported."""
+"""A reported log line is cut to this many characters."""
 NO_ROOM: Final = os.strerror(errno.ENOSPC)
 
 
@@ -25,14 +25,14 @@ class Alarm:
 
 
 class LogWatch:
-    """Reads what has been added to logs.  Each expression is reported once for each node."""
+    """Scans new log lines for regular expressions; each is reported at most once per node."""
 
     def __init__(
         self, logs: Mapping[str, Path], patterns: Iterable[str], *, may_lack_room: bool = False
     ) -> None:
-        """Watch ``logs``, by their nodes, for lines that match one of ``patterns``.
+        """Watch for lines that match one of ``patterns``; ``logs`` maps node names to log files.
 
-        ``may_lack_room`` says that nodes may complain of a full disk, since a fault may fill it.
+        If ``may_lack_room`` is set, ignore lines about a full disk, since a fault may cause them.
         """
         self._may_lack_room = may_lack_room
         self._logs = logs
@@ -45,7 +45,7 @@ class LogWatch:
         self._new_lines(node, self._logs[node])
 
     def look(self, later: Collection[str] = ()) -> Iterator[Alarm]:
-        """Yield an alarm for each new line that matches; postpone the nodes in ``later``."""
+        """Yield alarms for new matching lines; leave the logs of the nodes in ``later`` unread."""
         logs = ((node, log) for node, log in self._logs.items() if node not in later)
         for node, log in logs if self._patterns else ():
             for line in self._new_lines(node, log):

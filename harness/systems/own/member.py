@@ -11,10 +11,10 @@ from hearsay.system_under_test.processes.child import ChildProcess
 
 
 class Member:
-    """One node: a process of ours, or something that only the user's methods can reach."""
+    """One node: either a child process of Hearsay, or controlled through the user's methods."""
 
     def __init__(self, theirs: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
-        """Remember the ``node`` as the user's methods get it, and its ``process`` if we run it."""
+        """Keep ``node``; ``process`` is ``None`` if Hearsay does not run the node itself."""
         self.node: Final = node
         self.process: Final = process
         self._theirs = theirs
@@ -45,12 +45,12 @@ class Member:
         self._is_paused = False
 
     async def terminate(self) -> None:
-        """Ask the node to end, if we run it."""
+        """Ask the node's process to exit; do nothing if Hearsay did not start it."""
         if self.process is not None:
             await self.process.terminate()
 
     async def pause(self) -> None:
-        """Stop the node from running; raise ``ProcessFailed`` if it does not stop."""
+        """Suspend the node; raise ``ProcessFailed`` if that fails."""
         self._is_paused = True
         if overrides(self._theirs.system, "pause"):
             await self._theirs.order(self._theirs.system.pause, self.node)

@@ -62,7 +62,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 CLASH: Final = "libfaketime: Cannot recover"
-"""The message of libfaketime if a program asks for the time too early, as jemalloc does."""
+"""The error that libfaketime prints if a program reads the clock too early, as jemalloc does."""
 
 
 class OwnSystem(Proxied, Damaged):
@@ -86,10 +86,10 @@ class OwnSystem(Proxied, Damaged):
             nodes: The number of nodes.
             directory: Gets one directory for each node.
             rng: Draws the delays of links, and what is damaged.
-            contact: The node that a client asks.
+            contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
-            recorder: The library that records what nodes sync, and fills their disks, if a planned
-                fault needs it.
+            recorder: The path of the preloaded library that records syncs and simulates full disks;
+                ``None`` if no planned fault needs it.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
@@ -240,8 +240,8 @@ class OwnSystem(Proxied, Damaged):
     async def start(self, *nodes: NodeId) -> None:
         """Start the nodes that are down.  If a one-node system restarts, wait until it is ready.
 
-        Otherwise the next fault might hit a system that does not serve yet, and test nothing.
-        Larger systems are not awaited: another fault may keep their nodes from becoming ready.
+        Otherwise the next fault might hit a system that does not serve yet, and test nothing. With
+        several nodes, do not wait: another fault may keep their nodes from becoming ready.
 
         Raises:
             ProcessFailed: A node does not start.
@@ -325,10 +325,10 @@ class OwnSystem(Proxied, Damaged):
             return str(error)
 
     async def _obstacle(self) -> str | None:
-        """Return what keeps the system from being at rest; ``None`` if nothing does.
+        """Return why the system has not settled yet, or ``None`` if it has.
 
         Raises:
-            UserCodeFailed: ``System.unsettled`` gave no answer.
+            UserCodeFailed: ``System.unsettled`` timed out or has a bug.
         """
         for node in self.nodes:
             if (problem := await self._unready(node)) is not None:
@@ -356,7 +356,7 @@ class OwnSystem(Proxied, Damaged):
     async def _await(
         self, node: NodeId, obstacle: Callable[[NodeId], Awaitable[str | None]], seconds: float
     ) -> None:
-        """Wait until ``node`` has no ``obstacle``; raise ``NotReady`` after ``seconds``."""
+        """Wait for ``obstacle(node)`` to be ``None``; raise ``NotReady`` after ``seconds``."""
         over = deadline_after(seconds)
         while (problem := await obstacle(node)) is not None:
             self._require_no_early_death()
@@ -418,7 +418,7 @@ class OwnSystem(Proxied, Damaged):
         return tuple(self._members[node].node for node in self.nodes)
 
     def _seen(self, node: NodeId) -> Node:
-        """Return ``node`` with the ports where clients reach it: those of proxies."""
+        """Return ``node`` as clients see it: with the host and ports of its proxies."""
         ports = {
             service: self._proxies.address(CLIENTS, node, service)[1] for service in self._services
         }
@@ -452,7 +452,7 @@ class OwnSystem(Proxied, Damaged):
         return f"{host}:{port}"
 
     async def _describe(self, name: NodeId) -> None:
-        """Ask the user's code how ``name`` is started, or where it runs."""
+        """Create the ``Member`` for node ``name``, from the user's ``command`` or ``address``."""
         node = self._planned(name)
         node.directory.mkdir(parents=True)
         process = None
@@ -478,7 +478,7 @@ class OwnSystem(Proxied, Damaged):
         return ChildProcess(node.name, LAUNCHER, arguments, node.directory / OUTPUT, self._died)
 
     def _environment(self, node: Node) -> Mapping[str, str]:
-        """Return the environment variables of a node's processes, besides the harness's own."""
+        """Return the environment variables that a node gets in addition to the inherited ones."""
         return self._preloading(NodeId(node.name), node.directory)
 
     def _first_processes(self) -> Mapping[str, int]:

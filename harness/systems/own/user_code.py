@@ -26,7 +26,7 @@ from hearsay.harness.wall_clock import pause
 Answer = TypeVar("Answer")
 
 BLOCKED_MAX_S: Final = 5.0
-"""The time, in seconds, for which code may block its event loop before it counts as wrong."""
+"""User code that blocks its event loop for this many seconds is reported as a bug."""
 
 BEAT_INTERVAL_S: Final = 0.5
 ENDING_MAX_S: Final = 1.0
@@ -35,7 +35,7 @@ MISTAKES: Final = (
     *(TypeError, AttributeError, NameError, ImportError, SyntaxError, AssertionError),
     *(NotImplementedError, RecursionError, LookupError, ArithmeticError, ValueError),
 )
-"""Errors that mean that the code is wrong, whatever the system answers.
+"""Exception types that indicate a bug in the user's code rather than a failure of the system.
 
 Errors that do not derive from ``Exception``, such as ``SystemExit``, count as well.
 """
@@ -51,14 +51,14 @@ BUNDLED: Final = Path(__file__).parents[1] / "bundled"
 
 
 class UserCodeFailed(BadInput):
-    """The user's code is wrong, and not just in one call.  The text says where, and how."""
+    """The user's code has a bug that affects the whole run; the message says where and what."""
 
 
 class Raised(Exception):
-    """The user's code raised ``__cause__``; the text has that error and the line of code.
+    """Wraps an exception from the user's code (``__cause__``); the message adds its location.
 
     Attributes:
-        said: The text without the line of code.
+        said: The message without the location: the exception's type and text.
         is_mistake: True if this is a bug in the user's code, not a failure of the system.
     """
 
@@ -101,7 +101,7 @@ def in_time(function: Callable[..., Answer], *arguments: object, seconds: float)
 
 
 class UserThread:
-    """A thread for functions that may block, one after the other: the calls of a plain client.
+    """A worker thread that runs blocking functions in order, such as a non-async client's calls.
 
     The thread starts when the first function is submitted.
     """
@@ -175,7 +175,7 @@ class UserLoop:
         return answer.value
 
     async def blocked(self) -> str:
-        """Wait until code has blocked the loop for ``BLOCKED_MAX_S``; return the blocking line."""
+        """Wait until user code blocks the loop for ``BLOCKED_MAX_S``; return its location."""
         while True:
             beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
             try:
@@ -242,7 +242,7 @@ async def _end_all() -> None:
 
 @contextmanager
 def logging_to(file: Path) -> Iterator[None]:
-    """Write what drivers log to ``file`` instead of the console, unless logging is configured.
+    """Send database drivers' logs to ``file``, not the console, unless logging is configured.
 
     Some drivers warn of every broken connection, so their lines would bury those of the run.
     """
@@ -264,7 +264,7 @@ def logging_to(file: Path) -> Iterator[None]:
 
 
 def blocked_at(thread: threading.Thread) -> str | None:
-    """Return the line of the user's code that ``thread`` is executing, or ``None``."""
+    """Return the location of the user code that ``thread`` is executing, or ``None``."""
     frame = sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  There is no other way.
     calls: list[tuple[CodeType, int]] = []
     while frame is not None:
@@ -274,7 +274,7 @@ def blocked_at(thread: threading.Thread) -> str | None:
 
 
 def defined_at(function: Callable[..., object]) -> str | None:
-    """Return the line in which a user's function begins, or ``None`` if it is not the user's."""
+    """Return the location where ``function`` is defined, or ``None`` if it is not user code."""
     code = getattr(function, "__code__", None)
     return None if code is None else _innermost([(code, code.co_firstlineno)])
 
@@ -288,7 +288,7 @@ def _raised(error: BaseException, function: Callable[..., object]) -> Raised:
 
 
 def _innermost(calls: Iterable[tuple[CodeType, int]]) -> str | None:
-    """Return the innermost of ``calls`` that is in a file of the user's: "FILE:LINE, in NAME".
+    """Return the innermost stack frame in user code as "FILE:LINE, in NAME", or ``None``.
 
     ``calls`` are code objects with line numbers, the outermost first.
     """

@@ -21,9 +21,9 @@ from hearsay.system_under_test.processes.child import Death, describe
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
 REFUSAL_MAX_S: Final = 10.0
-"""A node with damaged files that is not ready after this many seconds has refused to start."""
+"""A node with damaged files counts as refusing to start if it is not ready after this long."""
 STEADY_S: Final = 1.0
-"""Seconds that a node must stay up to count as started; it may listen before it reads files."""
+"""A damaged node must stay up this long to count as started: it may read its files late."""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 
@@ -48,9 +48,9 @@ class Damaged:
             nodes: All nodes.
             directory: Contains a directory for each node.
             patterns: Globs that name the files of a node.
-            rng: Draws what is damaged.
-            recorder: The library that records what nodes sync, and fills their disks; without it,
-                no node can lose power or have a full disk.
+            rng: Makes the random choices of file damage.
+            recorder: The path of the preloaded library that records syncs and simulates full disks.
+                If it is ``None``, power-loss and full-disk faults are unavailable.
         """
         self._files: Final = {node: NamedFiles(directory / node, patterns) for node in nodes}
         self._damage_rng: Final = rng
@@ -58,9 +58,9 @@ class Damaged:
         self._syncs: dict[NodeId, SyncLog] = {}
         self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
-        """Nodes that may exit because of a disk fault; the value says why, once one has exited."""
+        """Maps each node whose exit a disk fault would excuse to how it exited; "" until it has."""
         self._took: dict[NodeId, str] = {}
-        """The reaction of each node to the damage to its files, in words."""
+        """Maps a node to a text that says how its restart with damaged files went."""
 
     @abstractmethod
     async def kill(self, node: NodeId) -> None: ...
@@ -177,9 +177,9 @@ class Damaged:
         return node in self._disks and self._disks[node].refused > 0
 
     def _has_refused(self, death: Death) -> bool:
-        """Return whether a node has ended because its files are damaged, or its disk is full.
+        """Return whether damaged files or a full disk excuse this ``death``.
 
-        Remember why, if its files are damaged.
+        If the node is listed in ``_refusals``, also record there how it exited.
         """
         if death.name not in self._refusals:
             return self._lacks_room(NodeId(death.name))
@@ -188,6 +188,6 @@ class Damaged:
 
 
 def _short(what: str, *lines: str) -> str:
-    """Return what happened, and the last line that the node itself has logged."""
+    """Append to ``what`` the last of the log ``lines`` that the node, not Hearsay, wrote."""
     theirs = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
     return ": ".join((what, *(line[:_LINE_MAX] for line in theirs[-1:])))

@@ -1,7 +1,7 @@
 """Make the clocks of a user's nodes wrong with libfaketime, where it is installed.
 
-The library is preloaded into every process of a node.  It keeps reading a file that says how wrong
-the clocks are.  This affects every clock, so even a monotonic clock may go back.  A drift is
+The library is preloaded into every process of a node. It keeps rereading a file with the clock's
+offset and speed. This affects every clock, so even a monotonic clock may go back. A drift is
 computed from the start of the process, so imposing one later also makes the clock jump.
 """
 
@@ -87,7 +87,7 @@ class FakeTime:
     """The clocks of one node's processes; they are right until a condition is imposed."""
 
     def __init__(self, library: Path, file: Path) -> None:
-        """Write ``file``, from which ``library`` will read how wrong the clocks are."""
+        """Create ``file``, from which ``library`` will read the clock's offset and speed."""
         self._file = file
         self._held: list[_Held] = []
         self._gone_on_ns = 0
@@ -123,9 +123,10 @@ class FakeTime:
             self.lift(held.condition)
 
     async def read_back(self) -> Evidence:
-        """Run ``date`` with the fake clocks; return evidence of whether it shows their offset.
+        """Check that the fault works: run ``date`` under libfaketime, and compare its offset.
 
-        The evidence is empty while a clock drifts or strobes: it may be right at that moment.
+        Return empty evidence if ``date`` fails, or while the clock drifts or strobes, since the
+        expected offset is then unknown.
         """
         if any(isinstance(held.condition, Drifting | Strobing) for held in self._held):
             return Evidence()

@@ -1,4 +1,4 @@
-"""Fill the disk of one node, as far as its processes can tell (``fill_disk.c``)."""
+"""Simulate a full disk for one node's processes, with the preloaded code in ``fill_disk.c``."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class FullDisk:
     """The disk of one node.  While it is full, no file below ``directory`` can become longer."""
 
     def __init__(self, directory: Path, file: Path) -> None:
-        """Start with free space on the disk; ``file`` exists only while the disk is full."""
+        """Start with free space; ``file`` is a flag that exists only while the disk is full."""
         self._file = file
         self._held = 0
         self.environment: Final[Mapping[str, str]] = {
@@ -36,7 +36,7 @@ class FullDisk:
         self._file.chmod(0o666)  # Any user may run the node.
 
     def free(self) -> Evidence:
-        """Undo one ``fill``, if any, and return evidence of whether it made a system call fail."""
+        """Undo one ``fill``, if any; return evidence of how many system calls it made fail."""
         if not self._held:
             return Evidence()
         refused = self.refused

@@ -1,7 +1,7 @@
-"""Damage the files that a user's system names, while their node is not running.
+"""Damage the data files of a user's node while the node is not running.
 
-``System.files`` names them.  Hearsay does not know what they contain, so it causes only damage that
-every storage engine must expect from a disk.
+The globs in ``System.files`` select the files. Hearsay does not know what they contain, so it
+causes only damage that every storage engine must expect from a disk.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
 BLOCK: Final = 1 << 16
 SPARED: Final = 1 << 14
-"""Flip no bit that is nearer to the end of a file than this, in bytes."""
+"""Bit flips spare this many bytes at the end of a file, or half of its new data if that is less."""
 TORN_MAX: Final = 4
-"""The most bytes that a torn write leaves: too few to be a whole record."""
+"""The most bytes that a simulated torn write appends: too few to be a whole record."""
 AHEAD_MIN: Final = 4096
 """This many zeros at the end of a file mean that its space was preallocated."""
 
@@ -51,7 +51,7 @@ class NamedFiles:
         self._before: dict[Path, int] = {}
 
     def begin(self) -> None:
-        """Remember what the files contain before clients make the first call."""
+        """Record each file's content size before the first call, to recognize new data later."""
         self._before = {path: content_size(path) for path in self.found()}
 
     @property
@@ -77,7 +77,7 @@ class NamedFiles:
         return Evidence(f"flipped bit {bit} of {where} ({path.stat().st_size:,} bytes)", True)
 
     def tear(self, rng: random.Random) -> Evidence:
-        """Append a part of a record to the file that was written last, as a crash may leave it.
+        """Simulate a torn write: append a partial record to the most recently modified file.
 
         The appended bytes are a copy of the first bytes that the node wrote to the file in this
         run, because those are known to start a record.
@@ -140,7 +140,7 @@ class NamedFiles:
         return whole
 
     def found(self) -> list[Path]:
-        """Return the files that match now and are not empty, except the node's output log."""
+        """Return the non-empty files that match the globs now, except the node's output log."""
         matching = {path for glob in self._patterns for path in self._directory.glob(glob)}
         theirs = matching - {self._directory / OUTPUT}
         return sorted(path for path in theirs if _size(path))

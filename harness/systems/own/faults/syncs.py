@@ -1,6 +1,7 @@
 """Build the library that is preloaded into nodes, and learn from it what they have synced.
 
-``record_syncs.c`` records what they sync; ``fill_disk.c`` serves ``FullDisk``.
+The library has two sources: ``record_syncs.c`` logs file syncs, and ``fill_disk.c`` makes writes
+fail for ``FullDisk``.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from hearsay.harness.errors import BadInput
 SOURCES: Final = tuple(map(Path(__file__).with_name, ("record_syncs.c", "fill_disk.c")))
 LIBRARY: Final = "hearsay_disk.so"
 _RECORD: Final = struct.Struct("=QQQ")
-"""The device and the inode of a file, and the size up to which it is synced."""
+"""The layout of one record of the sync log: device, inode, and synced size in bytes."""
 
 Inode: TypeAlias = tuple[int, int]
-"""The device and the inode of a file, which it keeps when it is renamed."""
+"""A file's device and inode numbers, which identify it even after a rename."""
 
 
 def build_library(directory: Path) -> Path:
@@ -71,7 +72,7 @@ class SyncLog:
                 log.write(_RECORD.pack(*inode_of(path), path.stat().st_size))
 
     def sizes(self) -> Mapping[Inode, frozenset[int]] | None:
-        """Return the sizes that each file had when it was synced.
+        """Map each file to the set of sizes that it had at its syncs.
 
         Return ``None`` if the node also syncs in ways that the library cannot track.
         """

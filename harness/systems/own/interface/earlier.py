@@ -1,4 +1,4 @@
-"""Support systems that were written for the earlier interface.
+"""Support systems that were written for an older version of the ``System`` interface.
 
 In that interface a node had one port, as an attribute. ``connect`` took a host and a port, and
 methods such as ``leader`` took the addresses of the nodes.
@@ -26,7 +26,7 @@ class EarlierNode:
 
 
 def is_earlier(system: System) -> bool:
-    """Return whether ``system`` has the method ``connect(host, port)``."""
+    """Return whether ``system`` uses the older interface: its ``connect`` takes two arguments."""
     return len(inspect.signature(system.connect).parameters) == 2
 
 

@@ -24,14 +24,15 @@ class Node:
         name: "n0", "n1" ...
         host: The host of its ports; 127.0.0.1 unless your system runs elsewhere.
         ports: The numbers of its ports by their names; see ``port``.
-        members: The names of all nodes, this one included, each with its addresses; see
+        members: Maps the name of every node, this one included, to its addresses by port name; see
             ``address_of``.
         peers: An address for each other node ("127.0.0.1:4711"), by its name.  Only this node may
             use these addresses.  If nodes pass addresses on to each other, use ``address_of``.
         directory: The node's own directory, for its data.  It already exists, belongs to
             ``System.user``, and outlives the node's process.
         user: The user that runs the node; ``None`` for the one that runs Hearsay.
-        prefix: The beginning of every key of this run, if your system runs elsewhere; else "".
+        prefix: The prefix of every key in this run if your system is already running
+            (``System.address``); otherwise "".
         workload: The name of the run's workload: "register".
     """
 
@@ -63,7 +64,7 @@ class Node:
         return _named(self.ports, name)
 
     def address_of(self, member: str, port: str | None = None) -> str:
-        """Return the shared address of a node: "127.0.0.1:4711", the same for all nodes.
+        """Return the address at which any node can reach ``member``, such as "127.0.0.1:4711".
 
         The address leads through Hearsay's proxies, which detect the connecting node, so that each
         link can be cut separately.
@@ -80,7 +81,7 @@ class Node:
         return _named(self.members[member], port)
 
     def run(self, *command: object, stdin: str = "") -> str:
-        """Run a program to its end and return what it printed: ``initdb``, for example.
+        """Run a program, such as ``initdb``, to completion and return its standard output.
 
         It runs in ``directory``, as the user that runs the node.
 
@@ -107,7 +108,7 @@ class Node:
 
 
 def _named(ports: Mapping[str, Value], name: str | None) -> Value:
-    """Return what ``ports`` has for ``name``, or for the first port."""
+    """Return ``ports[name]``, or the first value of ``ports`` if ``name`` is ``None``."""
     if name is None:
         return next(iter(ports.values()))
     if name not in ports:

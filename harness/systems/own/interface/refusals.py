@@ -12,7 +12,7 @@ _CODES: Final = ("sqlstate", "pgcode", "errno", "code")
 
 
 def is_refusal(error: BaseException, refusals: Iterable[Refusal]) -> bool:
-    """Return whether ``error`` is of one of these classes or carries one of these codes."""
+    """Return whether ``error`` matches one of ``refusals``: an exception class or an error code."""
     listed = tuple(refusals)
     classes = tuple(one for one in listed if isinstance(one, type))
     if isinstance(error, classes):
@@ -23,7 +23,7 @@ def is_refusal(error: BaseException, refusals: Iterable[Refusal]) -> bool:
 
 
 def _codes_of(error: object) -> Iterator[str]:
-    """Yield what may be the code of ``error``, wherever its driver keeps it."""
+    """Yield candidates for the code of ``error``, from the places where database drivers put it."""
     for name in _CODES:
         code = getattr(error, name, None)
         code = code() if callable(code) else code

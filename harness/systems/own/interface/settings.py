@@ -66,7 +66,7 @@ def with_settings(system: System, settings: Mapping[str, str]) -> System:
 
 
 def _value(text: str, kind: Any) -> Any:
-    """Return what ``text`` means as a value of the type ``kind``."""
+    """Parse ``text`` as a value of the type ``kind``."""
     known = _WORDS.get(text.lower(), text) if kind is bool else text
     return msgspec.convert(known, kind, strict=False, dec_hook=lambda made, value: made(value))
 

@@ -34,7 +34,7 @@ def in_steps(call: Call, take: Callable[[Step], Awaitable[Any]]) -> Awaitable[Ok
 @overload
 def in_steps(call: Call, take: Callable[[Step], Any]) -> Ok: ...
 def in_steps(call: Call, take: Callable[[Step], Any]) -> Ok | Awaitable[Ok]:
-    """Make ``call`` by taking one step after the other, and return its outcome.
+    """Execute ``call`` as a sequence of single reads and writes, and return its outcome.
 
     Call this inside a transaction of your database: the steps belong together.  For example::
 
@@ -51,8 +51,8 @@ def in_steps(call: Call, take: Callable[[Step], Any]) -> Ok | Awaitable[Ok]:
 
     Args:
         call: A ``Txn``, or a read, write, append, addition, compare-and-set, increment or transfer.
-        take: Takes one step.  It returns the value of a ``Read``; for other steps its answer is
-            ignored.  If it is an ``async def``, so is this function.
+        take: Your callback that executes one step. For a ``Read`` it must return the value; for
+            other steps its result is ignored. If it is an ``async def``, await ``in_steps``.
 
     Raises:
         NotImplementedError: The call cannot be made of such steps.

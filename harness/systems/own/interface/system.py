@@ -13,7 +13,7 @@ from hearsay.harness.systems.own.interface.node import Node
 from hearsay.histories.call import Call, Outcome
 
 Refusal: TypeAlias = type[Exception] | str | int
-"""A class of errors, or the code of one, which says that a call certainly took no effect."""
+"""An exception class or an error code that means that a call certainly took no effect."""
 
 
 class Client(Protocol):
@@ -87,13 +87,13 @@ class System(abc.ABC):
             the first.  ``node.port("peer")`` returns a port's number.
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         log_alarms: Regular expressions.  A run fails if a line of a node's log matches one of them.
-        refusals: Errors of clients after which a call certainly took no effect and never will, such
-            as those of transactions that were rolled back.  Each is a class of exceptions, or the
-            code that one carries: "40001" (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
+        refusals: Client errors that mean that a call certainly took no effect and never will, such
+            as a rolled-back transaction. Each is an exception class or an error code: "40001"
+            (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
         files: Globs for the files that hold a node's durable data, relative to its directory:
             ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
-        messages_are_lines: True if nodes send each other lines, each of which is a message. Then
-            ``--faults weather`` can lose, repeat and delay single messages.
+        messages_are_lines: True if each message between nodes is one line of text. Then ``--faults
+            weather`` can lose, repeat and delay single messages.
         default_workload, default_nodes: The values that a run uses unless it names ``--workload``
             or ``--nodes``; ``None`` stands for Hearsay's own default.
     """
@@ -122,8 +122,8 @@ class System(abc.ABC):
         """Return the program that runs ``node``, and its arguments.
 
         This method is called once for each node, so it may also prepare the node's directory
-        (``node.run`` helps).  The program is started there, again after each time it was killed,
-        and must stay in the foreground.  Its output goes to ``server.log`` in its directory.
+        (``node.run`` helps). The program is started in that directory, is restarted after each
+        kill, and must stay in the foreground. Its output goes to ``server.log`` in its directory.
 
         Hearsay kills it with SIGKILL, pauses it with SIGSTOP, and ends it with the run.  The same
         happens to every process that it has started, in any session, but not to a service or
@@ -132,8 +132,7 @@ class System(abc.ABC):
         raise NotImplementedError
 
     def address(self, node: Node) -> str | Awaitable[str]:
-        """Return where ``node`` is already running, as "host:port"; write this in place of
-        ``command``.
+        """Return the "host:port" of a node that is already running; implement this or ``command``.
 
         Clients reach the node through a proxy, so that their links can be broken.  All keys begin
         with ``node.prefix``, so that one run does not see what another has left.
@@ -179,7 +178,7 @@ class System(abc.ABC):
         return None
 
     def unsettled(self, nodes: Sequence[Node]) -> str | Awaitable[str | None] | None:
-        """Return what keeps the system from being at rest, in words, or ``None`` if nothing does.
+        """Return a text that says why the system has not settled yet, or ``None`` if it has.
 
         Hearsay asks this repeatedly before the run and when all faults are healed, and makes the
         final reads once the system is at rest.  By default, the system is at rest when every node
@@ -202,7 +201,7 @@ class System(abc.ABC):
         raise NotImplementedError
 
     def pause(self, node: Node) -> object:
-        """Stop ``node`` from running, until ``resume``."""
+        """Suspend ``node``, as SIGSTOP does, until ``resume`` is called."""
         raise NotImplementedError
 
     def resume(self, node: Node) -> object:
