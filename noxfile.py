@@ -47,6 +47,8 @@ PURE = (
     "tests/system_under_test/gossip_raft/mutants",
     "tests/system_under_test/gossip_raft/simulation",
 )
+NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
+"""Leaves out the two files in ``PURE`` that simulate hundreds of clusters."""
 DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redis-server")
 """Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
 TYPED = ("hearsay", "benchmarks")
@@ -61,7 +63,7 @@ def tests(session: nox.Session) -> None:
 @nox.session
 def quick(session: nox.Session) -> None:
     """Run the fastest tests: pure logic, without random examples."""
-    session.run(*PYTEST, "-m", "not live and not hypothesis", *PURE, *session.posargs)
+    session.run(*PYTEST, "-m", "not live and not hypothesis", *NOT_QUICK, *PURE, *session.posargs)
 
 
 @nox.session

@@ -157,7 +157,7 @@ def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
     around = Surroundings([fault("lose-disk", "n0")], {"n0": [empty]})
     told = around.explain(violation("terms never go back")).said
-    assert told.startswith("the test took the data of n0 (lose-disk at 2.000 s); a correct node ")
+    assert told.startswith("the test destroyed data of n0 (lose-disk at 2.000 s); a correct node ")
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
     assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
         "the test had stopped n0 (lose-power at 2.000 s)"
