@@ -173,7 +173,10 @@ _LABELS: Final = {"nonlinearizable": "not linearizable"}
 
 @dataclass(frozen=True, slots=True)
 class Headline:
-    """A sentence that says what happened, and a label: the broken rule, or the anomaly's name."""
+    """The title of an anomaly.
+
+    ``said`` is a sentence about what happened; ``label`` names the broken rule or the anomaly.
+    """
 
     said: str
     label: str
@@ -183,7 +186,7 @@ class Headline:
 
 
 def headline_of(anomaly: Anomaly) -> Headline:
-    """Return the headline of ``anomaly``, as the terminal, files and pages all show it."""
+    """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
     said = anomaly.headline or anomaly.explanation
     if said.partition(" ")[0].isalpha():  # Capitalize "process", but not a name such as "n0".
         said = said[:1].upper() + said[1:]

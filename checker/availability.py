@@ -36,8 +36,10 @@ LEAVES_THE_REST: Final = frozenset({"isolate"}) | (
 )
 """Faults that make the nodes they hit unavailable and leave the others undisturbed."""
 LEAVES_EVERYBODY: Final = frozenset({"shun"})
-"""Faults that leave every node available: gossip reaches those whose link to the leader is cut.
-The leader must still have direct links to a majority."""
+"""Faults that cut links to the leader but leave every node available, thanks to gossip.
+
+This holds only while the leader still has direct links to a majority.
+"""
 HANDS_OVER: Final = kinds_that(Effect.HANDS_OVER)
 """Faults that replace a leader although nothing is wrong with it."""
 LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
@@ -46,8 +48,10 @@ TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
 """Faults that may set a clock back.  The node's timers then fire late, so nothing is expected of
 the cluster from then on."""
 DOING_MAX: Final = 10_000_000_000
-"""The journal records a fault of ``LEAVES_SCARS`` only once it has been injected.  It may have
-begun to act up to this many nanoseconds earlier."""
+"""The most nanoseconds by which a fault in ``LEAVES_SCARS`` may precede its journal entry.
+
+The journal records such a fault only after its injection has finished.
+"""
 
 WAITS_MIN: Final = 5
 """The fewest election time-outs needed to judge whether they are random.  This many random
@@ -61,8 +65,8 @@ class Patience:
     Attributes:
         elect: The time for an undisturbed majority to have a leader.
         abdicate: The time for a leader that hears no other node to step down.
-        commit: The time until an entry of an undisturbed leader is committed, and all nodes that
-            were never disturbed know that.
+        commit: The time for an undisturbed leader to commit an entry, and for all nodes that were
+            never disturbed to learn of the commit.
     """
 
     elect: int
@@ -142,7 +146,7 @@ class _Span:
 
 
 class _Peace:
-    """The periods in which nodes were undisturbed by faults."""
+    """A timeline of a run's faults, which tells when each node was undisturbed."""
 
     def __init__(self, events: tuple[Event, ...], nodes: tuple[str, ...]) -> None:
         self.nodes = nodes
@@ -215,7 +219,7 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
 
 
 def _kind(fault: FaultBegan) -> str:
-    """Return the kind of ``fault``; add ", but not cut" to an "isolate" that only impairs links."""
+    """Return ``fault.kind``, with ", but not cut" appended if an "isolate" only impairs links."""
     # The detail reads "how the nodes were chosen; slow 50 ms: n0 <-> n1", or names links only.
     links = fault.detail.rpartition("; ")[2]
     is_else = fault.kind == "isolate" and ": " in links
@@ -243,7 +247,7 @@ class _Life:
         self.node = node
         self.leaderships: list[Tenure] = []
         self.led: list[tuple[int, int, int]] = []
-        """(time, term, index) of each entry that it appended as a leader."""
+        """(time, term, index) of each entry that the node appended as a leader."""
         self.commits: list[tuple[int, int]] = []
         """(time, index) of each commit point, in the order of the trace."""
         self.waits: list[tuple[int, int]] = []
@@ -252,7 +256,7 @@ class _Life:
         Such a wait lasts from the start of the run, or from a campaign, to the next pre-vote.
         """
         self.asked: list[tuple[int, int]] = []
-        """(time, term) of each campaign without a pre-vote: the leader had asked for it."""
+        """(time, term) of each campaign that skipped the pre-vote, as in a leadership transfer."""
         self._led: tuple[int, int] | None = None
         self._lead(events)
         self._wait(events)
@@ -421,7 +425,7 @@ def _unprepared(
     leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each leadership transfer whose election no node won (rule 6)."""
+    """Yield an anomaly for each leadership transfer that ended in a failed election (rule 6)."""
     won = {led.term for led in leaderships}
     for life in lives:
         for at, term in life.asked:

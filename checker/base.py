@@ -45,13 +45,15 @@ class Model(Protocol[State]):
 class ValueModel(Protocol):
     """A model whose state is one value, written as a whole and read as a whole, as in a register.
 
-    Its states are the values, as ``hearsay.histories.values.identity`` gives them.
+    Each state is a value, wrapped by ``hearsay.histories.values.identity``.
 
-    Such a model has two properties (Gibbons & Korach 1997).  First, a part of a linearizable
-    history is linearizable if it includes all operations that may have written a value seen in that
-    part.  Second, an indeterminate call whose value nobody saw can be left out.
+    Checkers rely on two properties of such a model (Gibbons & Korach 1997). First, a subset of a
+    linearizable history is linearizable if, for each value seen in the subset, it includes all
+    operations that may have written the value. Second, an indeterminate call can be left out if
+    nobody saw the value that it writes.
 
-    ``installs`` and ``needs`` return ``None`` where there is no such value.
+    ``installs`` returns ``None`` for a call that writes no value, and ``needs`` for a call that
+    requires no particular value.
     """
 
     @property
@@ -84,7 +86,7 @@ class SumModel(Protocol):
 def has_values(model: object) -> TypeGuard[ValueModel]:
     """Return whether this is a ``ValueModel``.
 
-    ``isinstance`` takes a hundred times as long with a protocol, which slows down small checks.
+    This avoids ``isinstance``, which is a hundred times slower on a protocol.
     """
     return hasattr(model, "installs") and hasattr(model, "needs")
 
@@ -106,9 +108,9 @@ class ElementModel(Protocol):
         ...
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return the effects that the operation depends on, in the form that ``offers`` uses.
+        """Return the effects that the operation depends on, in the same format as ``offers``.
 
-        The operation must be judged together with all operations that offer these effects.
+        The operation must be judged together with all operations that have one of these effects.
         """
         ...
 
@@ -120,18 +122,18 @@ class Deadline(Protocol):
 
 
 def never() -> bool:
-    """Return ``False``: the deadline of a check that may take as long as it needs."""
+    """Return ``False``; this is the ``Deadline`` for a check without a time limit."""
     return False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Budget:
-    """The most that a check may cost before it must answer ``Inconclusive``.
+    """Limits on the memory and time of a check; beyond them it must answer ``Inconclusive``.
 
     Attributes:
         states_max: The most configurations that a search may keep.
         bytes_max: The most memory that the configurations may take, in bytes.
-        deadline: Tells whether the time is up; checkers read no clocks.
+        deadline: A callback that returns true once the time is up; checkers read no clocks.
     """
 
     states_max: int = 2_000_000

@@ -110,7 +110,7 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
 )
 
 UNTESTED: Final = frozenset({"linearizable", "sequential"})
-"""Models of single objects: no anomaly here distinguishes them from weaker models."""
+"""Models of single objects; no anomaly in ``RULES_OUT`` tells them apart from weaker models."""
 
 _EVERY: Final = (
     "read-uncommitted",
@@ -178,7 +178,7 @@ RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
 
 
 def model_named(name: str) -> str:
-    """Return the model called ``name``, perhaps an alias; case is ignored.  Raises KeyError."""
+    """Return the canonical name for a model's name or alias, ignoring case.  Raises KeyError."""
     wanted = name.lower().replace("_", "-")
     for known in (*IMPLIES, *ALIASES):
         if known.lower() == wanted:
@@ -212,6 +212,6 @@ def strongest_without(ruled_out: Iterable[str]) -> tuple[str, ...]:
 
 
 def in_order(models: Iterable[str]) -> tuple[str, ...]:
-    """Sort models so that none comes before a model that it implies."""
+    """Sort models weakest first: each comes after all the models that it implies."""
     place = {model: number for number, model in enumerate(IMPLIES)}
     return tuple(sorted(models, key=lambda model: (len(implied_by(model)), -place[model])))

@@ -1,7 +1,8 @@
 """Shrink a failing input while it still fails: lists by delta debugging, other values greedily.
 
-``fails`` returns whether a variant shows the same failure.  It is called often, and for some
-variants twice, so callers should cache its answers.  All searches are deterministic.
+The callback ``fails`` returns whether a variant of the input shows the same failure. It is called
+often, and for some variants twice, so callers should cache its answers. All searches are
+deterministic.
 """
 
 from __future__ import annotations
@@ -13,19 +14,17 @@ Item = TypeVar("Item")
 Value = TypeVar("Value")
 
 SUBSETS_MAX: Final = 8
-"""Once ``ddmin`` has split its list into more parts than this, it no longer tries each part by
-itself: small parts rarely fail alone."""
+"""The most parts for which ``ddmin`` tries each part alone; smaller parts rarely fail alone."""
 
 
 def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> tuple[Item, ...]:
     """Return a failing subsequence of ``items`` that stops failing if any one item is removed.
 
-    That is certain only if ``fails`` always gives the same answer for the same argument.  ``items``
-    as a whole must fail; this is not tried.
+    This is guaranteed only if ``fails`` is deterministic. The caller must ensure that ``items`` as
+    a whole fails.
 
-    Source: ddmin, Zeller and Hildebrandt 2002, section 3, with two changes.  The empty list is
-    tried first, and of two parts of one size the later is dropped first, as causes come before
-    effects.
+    Source: ddmin, Zeller and Hildebrandt 2002, section 3, with two changes. The empty list is tried
+    first, and later parts are dropped before earlier ones, because causes come before effects.
 
     Cost: O(n^2) calls of ``fails`` at worst, O(log n) if one item is to blame.
     """
@@ -53,9 +52,10 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
 def descend(
     value: Value, simpler: Callable[[Value], Iterable[Value]], fails: Callable[[Value], bool]
 ) -> Value:
-    """Replace ``value`` by its first simpler variant that fails, again and again, until none does.
+    """Shrink ``value`` greedily, and return the simplest failing value that was reached.
 
-    This ends only if every chain of ever simpler values ends.
+    Each round moves on to the first variant in ``simpler(value)`` that fails, until no variant
+    fails. The caller must ensure that ``simpler`` cannot simplify a value forever.
     """
     following: Value | None = value
     while following is not None:

@@ -17,8 +17,8 @@ class PlannedFault:
 
     Attributes:
         effect: True if it took effect; ``None`` if that is unknown.
-        story: The fault and, if it took no effect, the reason: "fault 3 (kill the leader) left out:
-            no node runs".
+        story: A description of the fault, with the reason if it had no effect: "fault 3 (kill the
+            leader) left out: no node runs".
     """
 
     effect: bool | None

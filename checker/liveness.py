@@ -29,10 +29,10 @@ ELECTIONS_TOLD: Final = 3
 def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEvent]]) -> Verdict:
     """Judge whether the nodes survived the run and recovered from its faults.
 
-    Invalid if a node died that nobody killed, if a node logged a line that must not be there, if a
-    node lost what it had written although its disk was spared, or if the healed cluster did not
-    settle (agree on one leader and one log).  In the last case the anomaly says which node waited
-    for which, and how the last elections went.  Inconclusive if the run ended too early to tell.
+    Invalid if a node died that nobody killed, if a node logged a forbidden line, if a node lost its
+    data although no fault hit its disk, or if the healed cluster did not settle (agree on one
+    leader and one log). In the last case the anomaly says which node waited for which, and how the
+    last elections went. Inconclusive if the run ended too early to tell.
     """
     seen = tuple(events)
     deaths = [event for event in seen if isinstance(event, NodeDied)]
@@ -86,7 +86,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
 
 
 def _last_words(death: NodeDied) -> str:
-    """Say why a node ended; if an assertion stopped it, begin with what it was about to do."""
+    """Say why a node died; if it stopped on a violated invariant, begin with that message."""
     when = f"at {death.time / 1e9:.3f} s"
     prefix, _, wrong = death.status.partition("invariant violated: ")
     if not prefix and wrong.startswith(death.node):
@@ -120,7 +120,11 @@ def _forgotten(
 
 
 def _stuck(event: Settled) -> tuple[str, ...]:
-    """Return the stuck nodes that wait for no other node; if there are none, all stuck nodes."""
+    """Return the nodes to blame for a cluster that did not settle.
+
+    These are the stuck nodes that wait for no other node, or all stuck nodes if each waits for
+    another.
+    """
     by_themselves = [wait for wait in event.waits if not wait.awaits]
     return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))
 
@@ -132,7 +136,10 @@ def _waits(event: Settled) -> Iterator[str]:
 
 
 def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
-    """Yield a line for each of the latest terms (candidates, votes, winner), then the pre-votes."""
+    """Describe the latest elections, one line each: candidates, votes and winner.
+
+    A last line names the nodes that asked for pre-votes in the highest term, if any did.
+    """
     candidates: dict[int, list[str]] = {}
     votes: dict[int, list[str]] = {}
     winners: dict[int, str] = {}

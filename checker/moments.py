@@ -10,7 +10,7 @@ from hearsay.histories.op import FOREVER
 
 
 def in_time(verdict: Verdict, history: History) -> Verdict:
-    """Return ``verdict`` with the time of each anomaly, and with its anomalies in that order."""
+    """Return ``verdict`` with ``at`` filled in for each anomaly, and the anomalies sorted by it."""
     if not isinstance(verdict, Invalid):
         return verdict
     dated = (replace(each, at=visible_at(each, history)) for each in verdict.anomalies)
@@ -20,8 +20,9 @@ def in_time(verdict: Verdict, history: History) -> Verdict:
 def visible_at(anomaly: Anomaly, history: History) -> int | None:
     """Return when ``anomaly`` became visible; ``None`` if that is unknown.
 
-    That is ``anomaly.at`` if it is set, else the completion of the operation ``anomaly.culprit``,
-    else the last completion in the evidence (or the last invocation, if nothing completed).
+    The result is ``anomaly.at`` if that is set, or else the completion time of the operation
+    ``anomaly.culprit``. Failing that, it is the latest completion among the operations in
+    ``anomaly.evidence``, or their latest invocation if none completed.
     """
     if anomaly.at is not None:
         return anomaly.at

@@ -13,7 +13,7 @@ from hearsay.histories.history import History
 _VARYING: Final = re.compile(
     r"0x[0-9a-fA-F]+|\b[0-9a-fA-F]{8,}(?:-[0-9a-fA-F]+)*\b|\d+(?:[.:,]\d+)*"
 )
-"""Addresses, identifiers and numbers: the parts in which two errors with the same cause differ."""
+"""Matches addresses, identifiers and numbers, which vary between errors with the same cause."""
 
 
 @dataclass(frozen=True, slots=True)

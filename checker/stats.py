@@ -13,7 +13,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, SECOND, Nanos
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
-"""Shorter periods without an answer do not count as unavailability in any report."""
+"""A period without answers is reported as unavailability only if it is longer than this."""
 
 _OK, _FAILED, _UNKNOWN = range(len(OUTCOMES))
 
@@ -95,7 +95,7 @@ def stats(history: History) -> Stats:
 def peak_concurrency(invoked: Int64s, completed: Int64s) -> int:
     """Return the largest number of operations in flight at one instant.
 
-    An operation that ends when another begins is in flight together with it.
+    If one operation ends at the instant when another begins, both count as in flight.
 
     Args:
         invoked: Shape (n,), nanoseconds, any order.
@@ -123,7 +123,7 @@ def _latency(durations: Int64s) -> Latency:
 def _unavailable(columns: Columns) -> tuple[TimeSpan, ...]:
     """Return the gaps between answers that are longer than ``UNAVAILABLE_AFTER``.
 
-    A gap begins when an operation waits for its answer, not while all clients are idle.
+    A gap begins only once some operation is waiting; before that, the clients are merely idle.
     """
     if not columns.invoked.size:
         return ()

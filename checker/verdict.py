@@ -25,8 +25,8 @@ class Cause(Enum):
 class Dependency:
     """An edge of a cycle: operation ``earlier`` must come before ``later``; ``why`` explains it.
 
-    ``kind`` is the edge's name in a dependency graph (ww, wr, rw, process, realtime), ``key`` the
-    object concerned, as it is printed, if there is one.
+    ``kind`` is the edge's name in a dependency graph (ww, wr, rw, process, realtime), and ``key``
+    is the printed name of the object involved, if any.
     """
 
     earlier: int
@@ -48,17 +48,18 @@ class Anomaly:
         explanation: One sentence for a person, naming processes, values and times.
         headline: The same in a few words, if ``explanation`` is too long for a title.
         diagnosis: The cause inside the cluster, if the nodes' traces prove it.
-        rule: The rule that the diagnosis found broken, if it is more exact than that of ``kind``.
-        details: Further lines: the events, the states that were possible.
+        rule: The broken rule according to ``diagnosis``, if more specific than the rule for
+            ``kind``.
+        details: Extra lines for the report, such as the events involved or the possible states.
         at: The time at which it became visible, in nanoseconds of the run. If the checker does not
             set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
-        until: The time at which it became visible; set only if a diagnosis has changed ``at`` to
-            the time of the cause.
+        until: The original value of ``at``; set only if a diagnosis has moved ``at`` to the time of
+            the cause.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
-        order: The operations answered before the culprit, in an order that explains them; only the
-            end of it, if it is long.
+        order: A valid order of the operations answered before the culprit; a long order is cut down
+            to its last operations.
         cycle: Dependencies that form a cycle, each beginning where the one before it ends.
     """
 
@@ -89,7 +90,7 @@ class Observations:
 
     Attributes:
         used: The number of answers that were judged.
-        what: Their name, in the plural: "reads", "snapshots of all accounts".
+        what: A plural noun for those answers: "reads", "snapshots of all accounts".
         left_out: The number of other answers that could not be used, by reason. A reason is a
             plural, too: "reads that answered nil".
     """
@@ -124,8 +125,8 @@ class Valid:
 class Invalid:
     """The verdict that a rule was broken.
 
-    ``note`` says what follows from all anomalies together, and ``more`` how many were found beyond
-    those that the verdict carries.
+    ``note`` is a remark about the anomalies as a whole. ``more`` is the number of further anomalies
+    that were found but left out of ``anomalies``.
     """
 
     anomalies: tuple[Anomaly, ...]
@@ -177,9 +178,9 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
 
 
 def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
-    """Return ``verdict`` with ``left_out``, pairs of (reason, count), added to its text.
+    """Return ``verdict`` with a remark about operations that the checker never saw.
 
-    The pairs describe operations that were removed before the checker saw the history.
+    ``left_out`` counts those operations, as (reason, count) pairs.
     """
     said = Observations(used=0, what="", left_out=left_out).left_out_in_words
     if not said:
@@ -246,11 +247,11 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
 
 
 def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:
-    """Return a sort key: when ``anomaly`` became visible.
+    """Return a key that sorts anomalies by the time at which they became visible.
 
-    Among anomalies at the same time, those shown by node events come before those seen by clients.
-    Next, fewer nodes come first, because a single node can be blamed, and then the earlier start.
-    Anomalies without a time come last.
+    Ties are broken in this order: anomalies shown by node events come before those seen by clients;
+    then those with fewer nodes, which point to the culprit more precisely; then those with the
+    earlier ``since``. Anomalies without a time come last.
     """
     at = anomaly.at or 0
     since = at if anomaly.since is None else anomaly.since
@@ -258,7 +259,7 @@ def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:
 
 
 def _merged(observed: Sequence[Observations]) -> Observations:
-    """Add up the observations of several checkers; ``what`` becomes "reads, node events"."""
+    """Add up the observations of several checkers, joining their ``what`` texts with commas."""
     left_out = Counter[str]()
     for each in observed:
         for reason, count in each.left_out:

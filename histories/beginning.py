@@ -58,8 +58,8 @@ def with_beginning(
     Args:
         history: A whole run.  Its operations are renumbered to follow the new ones.
         contents: The initial value of each key, or one value that every key held.
-        functions: The tags of the calls in such a history ("write", "append" ...) and of its
-            transactions' steps.  They decide which calls write the contents.
+        functions: The names of the calls and transaction steps that the workload uses ("write",
+            "append" ...). They decide which kind of call writes the contents.
 
     Raises:
         ValueError: An initial value does not suit its object, such as a list for a register.
@@ -169,13 +169,12 @@ def _objects(call: Call) -> Sequence[str]:
 def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]:
     """Return the value that each object must have had before the history began.
 
-    Such a value was read although no operation had written it by then; if the system is correct, it
-    was there from the beginning.  Keys that began empty, or about which no answer reveals anything,
-    are left out.  Cost: O(n log n).
+    A value counts as initial if it was read before any operation had written it. Keys that began
+    empty, or about which no answer reveals anything, are left out. Cost: O(n log n).
 
     Args:
         history: Any history.
-        untouched: If true, use only answers about objects that no call had changed by then.
+        untouched: If true, ignore an answer if some call to change its object had already begun.
     """
     seen = _Seen(untouched)
     moments = chain(
@@ -207,7 +206,7 @@ def tells_only_beginning(history: History) -> bool:
 
 
 def _parts(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
-    """Yield the steps of an operation, each with its answer, ``None`` if it has none.
+    """Yield (step, answer) for each step of ``op``; a step without an answer gets ``None``.
 
     Reads of keys that the same transaction has overwritten are left out.
     """
@@ -240,10 +239,11 @@ class _Seen:
         untouched: See ``first_seen``.
         contents: The initial value of each key that an answer has revealed, ``None`` if unknown.
         put: The values that calls have put into each object.
-        texts: The keys that are appended to.  No call ever writes their whole value.
+        texts: The keys that received an append; ``put`` has only the pieces of their values.
         versioned: The keys for which a read returns a value with its version.
         sums: The increments of each counter.
-        certain: The sum of the increments that had ended when each read of a counter began.
+        certain: Maps (index of a read, key) to the sum of the increments that had completed when
+            the read began.
     """
 
     untouched: bool
@@ -255,7 +255,7 @@ class _Seen:
     certain: dict[tuple[int, str], int] = field(default_factory=dict)
 
     def called(self, op: int, call: Call | Micro) -> None:
-        """Record a call that begins: from now on its effect may be seen."""
+        """Record that ``call`` was invoked: from now on its effect may be seen."""
         match call:
             case Write(value=value) | CompareAndSet(replacement=value):
                 self._put(call.key, value)
@@ -316,7 +316,10 @@ class _Seen:
         return self.put.get(key, set())
 
     def _not_put(self, key: str, answer: Value) -> Value:
-        """Return the part of ``answer`` that no call wrote to ``key``; ``None`` if unknown."""
+        """Return the part of ``answer`` that must be initial, because no call wrote it to ``key``.
+
+        Return ``None`` if the answer does not reveal the initial value.
+        """
         there = self._there(key)
         if isinstance(answer, tuple):
             if key in self.versioned:

@@ -42,11 +42,11 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
 
 
 class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
-    """A call that sets ``key`` to ``value`` if its version is ``version``, which then grows by 1.
+    """A call that sets ``key`` to ``value`` if the key's current version is ``version``.
 
-    The version of an absent key is 0.  The call returns whether the versions matched, or no value
-    if the client cannot tell; in either case it cannot take effect later.  A ``Read`` of such a key
-    returns its value and its version.
+    A successful put increments the version; an absent key has version 0. The call returns whether
+    the versions matched, or no value if the client cannot tell. Either way, it cannot take effect
+    after it has returned. A ``Read`` of such a key returns its value and its version.
     """
 
     key: str
@@ -198,7 +198,7 @@ Call: TypeAlias = (
 
 
 def answers_with(call: Call, count: int) -> bool:
-    """Return whether an ``Ok`` with ``count`` values can answer ``call``."""
+    """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
     match call:
         case Txn(micro=micro):
             return count == sum(type(step) in _ANSWERED for step in micro)
@@ -249,7 +249,7 @@ def function_of(call: Call | Micro) -> str:
 
 
 def functions_of(call: Call) -> tuple[str, ...]:
-    """Return the tag of a call, followed by the different tags of a transaction's steps, sorted."""
+    """Return the call's tag; for a transaction, also the distinct tags of its steps, sorted."""
     steps = {function_of(step) for step in call.micro} if isinstance(call, Txn) else set[str]()
     return function_of(call), *sorted(steps)
 

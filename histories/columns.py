@@ -1,4 +1,4 @@
-"""A history as arrays: one row per operation, with small numbers for keys and values."""
+"""A history as arrays: one row per operation, with keys and values replaced by indices."""
 
 from __future__ import annotations
 
@@ -87,8 +87,8 @@ class Columns:
         values: All values, in the order of first use.  Values of different types differ: 1 is not
             True.
 
-    ``argument``, ``expected`` and ``result`` are ``NO_VALUE`` where there is none.  Transfers and
-    transactions do not fit into them, so all three are ``NO_VALUE`` there.
+    ``argument``, ``expected`` and ``result`` are ``NO_VALUE`` where there is none. For transfers
+    and transactions, which do not fit into these columns, all three are ``NO_VALUE``.
     """
 
     index: Int64s
@@ -112,7 +112,7 @@ class Columns:
         self.f.flags.writeable = self.outcome.flags.writeable = False
 
     def only(self, rows: Int64s) -> Columns:
-        """Return a copy with only the n ``rows``, which must ascend.  Cost: O(n log n)."""
+        """Return a copy with only these ``rows``, which must be ascending.  Cost: O(n log n)."""
         key, keys = in_order_of_first_use(self.key[rows][:, None])
         numbers = np.stack([self.argument[rows], self.expected[rows], self.result[rows]], axis=1)
         renumbered, values = in_order_of_first_use(numbers)
@@ -193,7 +193,7 @@ def to_columns(ops: Sequence[Op]) -> Columns:
 
 
 def observing(columns: Columns) -> Bools:
-    """Return which rows are observations (see ``hearsay.histories.call.observes``), shape (n,).
+    """Return a mask of the rows that are observations (see ``call.observes``), shape (n,).
 
     Transactions are left out, because the columns do not hold their answers.  Cost: O(n), without a
     loop in Python.
@@ -208,12 +208,15 @@ def observing(columns: Columns) -> Bools:
 
 
 _ANSWERS: Final[tuple[tuple[Value, ...], ...]] = ((), *((v,) for v in NOTHING), (False,), (True,))
-"""One answer of each kind: no value, each empty value, False, and True for all other values."""
+"""One sample of each kind of answer that ``observes`` tells apart.
+
+The kinds are no value, each value in ``NOTHING``, False, and anything else (represented by True).
+"""
 
 
 @cache
 def _observes_by() -> Bools:
-    """Return which pairs of function (row) and ``_ANSWERS`` entry (column) are observations."""
+    """Return a table: ``[f, a]`` is true if function f with ``_ANSWERS[a]`` is an observation."""
     return np.array([[observes(call, Ok(a)) for a in _ANSWERS] for call in SAMPLES])
 
 
@@ -257,7 +260,7 @@ def arguments(call: Call) -> tuple[Value, ...]:
 
 
 class _Interner:
-    """A numbering of different values, from 0 in the order in which they come."""
+    """A table that numbers distinct values from 0, in order of first appearance."""
 
     def __init__(self) -> None:
         self.values: list[Value] = []

@@ -27,10 +27,9 @@ _PROCESS_MAX: Final = 2**63 - 1
 class FaultWindow:
     """A fault that was active from ``began`` to ``ended``; the nemesis confirmed both times.
 
-    A fault that was never undone ends with the journal, and its ``evidence`` says so.  For the
-    other fields see ``hearsay.histories.cluster.event.FaultBegan`` and ``FaultEnded``.
-    ``number`` is the fault's number in its journal, by which messages name it; files of other
-    tools have none.
+    A fault that was never undone ends with the journal, and its ``evidence`` says so. For the other
+    fields see ``hearsay.histories.cluster.event.FaultBegan`` and ``FaultEnded``. ``number``
+    identifies the fault in its journal and in messages; it is ``None`` for files of other tools.
     """
 
     kind: str
@@ -56,9 +55,9 @@ class History:
     """Operations in the order of invocation, and the faults that were active meanwhile.
 
     A history is a whole run or a part of one, such as the operations on one key or the evidence of
-    an anomaly.  In a whole run the ``index`` of an operation is its position.  A part keeps the
-    indices of its run, ascending, so that evidence found in a part can be found in the run.  The
-    other laws of ``Op`` hold for both; a part inherits them from its run.
+    an anomaly. In a whole run the ``index`` of an operation is its position. In a part, operations
+    keep their original indices and order, so that they can be looked up in the whole run. The other
+    laws of ``Op`` hold for both.
 
     Build a whole run with ``of``, which checks the laws; the constructor does not.
 

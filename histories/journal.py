@@ -203,7 +203,7 @@ def _decoded(
 
 
 class _Version(msgspec.Struct):
-    """The one field that the first line has in every version of the format."""
+    """The schema version from a journal's first line, readable in every version of the format."""
 
     schema_version: int | None = None
 

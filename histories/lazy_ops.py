@@ -70,21 +70,21 @@ _MAKERS: Final[Mapping[str, Callable[[str, Any, Any], Call]]] = MappingProxyType
         "release": Release,
     }
 )
-"""The constructor of each function's call from the key, ``argument`` and ``expected``."""
+"""Maps each function name to a constructor that takes (key, argument, expected)."""
 _MAKER_OF: Final = tuple(map(_MAKERS.get, FUNCTIONS))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class LazyOps(Sequence[Op]):
-    """A sequence of operations that takes 70 bytes for each instead of 700.
+    """A sequence of operations stored as arrays: 70 bytes per operation instead of 700.
 
     Each access makes a new ``Op``.  A ``LazyOps`` equals a tuple or another ``LazyOps`` with the
     same operations.
 
     Attributes:
         columns: The columns of the whole run.
-        reason: Shape (n,), index into ``reasons`` of why an operation was not answered.
-        reasons: The different reasons, in any order.
+        reason: Shape (n,); for a failed or indeterminate operation, an index into ``reasons``.
+        reasons: The distinct reasons for failed and indeterminate outcomes, in any order.
         calls: The calls that columns cannot hold (transfers, transactions), by row of the run.
         answers: The outcomes that columns cannot hold (answered transactions), by row of the run.
         rows: The rows of the run that belong to this sequence, ascending; ``None`` for all.

@@ -1,4 +1,4 @@
-"""Split an error of ``msgspec`` about a document into the wrong field and the problem."""
+"""Split a ``msgspec`` validation error into the path of the invalid field and the problem."""
 
 from __future__ import annotations
 

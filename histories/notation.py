@@ -63,7 +63,7 @@ Clock: TypeAlias = Callable[[Nanos], str]
 
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
-"""Times below ``_COUNTED_MAX`` plus this much per operation are taken for event numbers.
+"""Times below ``_COUNTED_MAX`` plus this much per operation are treated as event numbers.
 
 A file without times numbers its events, about two for each operation.  Real times are far larger:
 no run makes 20,000 calls in its first 410 microseconds.
@@ -167,8 +167,8 @@ def describe_op(op: Op, clock: Clock | None = None) -> str:
 def clock_for(ops: Iterable[Op]) -> Clock:
     """Return the shortest time format that keeps the times of these operations distinct.
 
-    The result prints seconds with 3, 6 or 9 decimals.  If all times are too small to be measured
-    nanoseconds, they are taken for event numbers and printed as ``event 17``.
+    The result prints seconds with 3, 6 or 9 decimals. If all times are too small to be real
+    timestamps, they are treated as event numbers and printed as ``event 17``.
     """
     known = tuple(ops)
     last = max((op.index for op in known), default=0)

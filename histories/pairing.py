@@ -83,7 +83,7 @@ def pair(
 
 @dataclass(slots=True)
 class _Process:
-    """The state of one process: its last operation ``op``, and whether that is still ``open``."""
+    """The state of one process: ``op`` is its latest operation, ``open`` true until that ends."""
 
     op: int
     open: bool

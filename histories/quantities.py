@@ -27,7 +27,10 @@ def counted(number: int, noun: str) -> str:
 
 
 def counted_phrase(number: int, plural: str) -> str:
-    """Return a number with a phrase that is given in the plural: "1 read that was stale"."""
+    """Return ``number`` followed by the phrase ``plural``, made singular if the number is 1.
+
+    For example, 1 and "reads that were stale" give "1 read that was stale".
+    """
     ending = _PLURAL_ENDING.search(plural)
     if number != 1 or ending is None:
         return f"{number:,} {plural}"

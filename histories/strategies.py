@@ -49,7 +49,7 @@ from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 
 INT_MAX: Final = 2**63 - 1
 VALUES: Final = st.integers(0, 3)
-"""Few different values, so that equal ones are drawn often."""
+"""A small range of values, so that the same value is drawn often."""
 REFUSED: Final = Failed("refused")
 LOST: Final = Indeterminate("timed out")
 
@@ -215,7 +215,7 @@ def linearizable_histories(
     ops_max: int = 12,
     processes_max: int = 4,
 ) -> History:
-    """Draw a history of clients that use correct objects of one kind.  Each key is an object.
+    """Draw a linearizable history of operations on objects of ``kind``, one object per key.
 
     Refused operations never take effect.  Indeterminate ones take effect at some time from their
     invocation on, or never.

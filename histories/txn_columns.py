@@ -61,10 +61,10 @@ class TxnColumns:
         key: Shape (m,), index into ``keys``.
         argument: Shape (m,), the version that a write makes, ``NO_VERSION`` for a read.
         seen_offset: Shape (m + 1,); micro-operation i saw the versions
-            ``seen[seen_offset[i]:seen_offset[i + 1]]``: a list, one value, or nothing.  It is
-            nothing if the answer is unknown, and also if it was nil, unless nil was written to that
-            register.
-        seen: Shape (s,), versions.
+            ``seen[seen_offset[i]:seen_offset[i + 1]]``: a list, one value, or nothing. The slice is
+            empty if the answer is unknown. It is also empty for a read of nil, unless some
+            transaction wrote nil to that register.
+        seen: The versions that all reads saw, concatenated; see ``seen_offset``.
         version_key: The index of each version's key.
         keys: The names of the keys, in the order of first use.
         values: The value or element of each version.
@@ -140,7 +140,7 @@ class _Table:
         self.values: list[Value] = []
         self._versions: list[dict[Hashable, int]] = []
         self._read_at, self._read = array("q"), array("i")
-        """The reads of registers, and which version each saw; NO_VERSION stands for nil."""
+        """The step index of each register read, and the version it saw (NO_VERSION for nil)."""
         self._seen: list[list[tuple[Value, ...]]] = []
         self._seen_at: list[array[int]] = []
 
@@ -198,7 +198,7 @@ class _Table:
             key_column.append(key)
 
     def seen(self) -> tuple[Int64s, Int32s]:
-        """Return the versions each read saw, as ``seen_offset`` and ``seen`` of ``TxnColumns``."""
+        """Return the arrays ``seen_offset`` and ``seen`` of ``TxnColumns``: what each read saw."""
         return self._seen_lists() if self._lists else self._seen_values()
 
     def _seen_values(self) -> tuple[Int64s, Int32s]:

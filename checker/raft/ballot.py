@@ -43,7 +43,7 @@ class Ballot:
         self._durable_votes: dict[int, str] = {}
 
     def booted(self, event: Booted, here: Sighting, *, first: bool) -> None:
-        """Check what the node recovered, unless this is the ``first`` start in its trace.
+        """Check the term and vote that the node restarted with; skip this on its ``first`` start.
 
         A node that knows that it lost its disk need not recover anything, but it must still not
         vote for a second candidate in any term.
@@ -133,7 +133,7 @@ class Ballot:
             )
 
     def told_term(self, term: int, here: Sighting) -> None:
-        """Check that ``term`` is durable, because a message with that term is leaving the node."""
+        """Check that the node persisted ``term`` before sending a message with that term."""
         self._reveal(term, here)
         if term > self._durable_term:
             self._report(

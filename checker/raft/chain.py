@@ -1,4 +1,4 @@
-"""Compute the chained digest of a log: the hash of all its entries, by which traces identify it."""
+"""Compute the chained digest of a log: a hash of all entries that identifies the log in traces."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _LINK: Final = Struct(">QQQ")
 
 
 def link(previous: int, term: int, digest: int) -> int:
-    """Return the digest of a log after one more entry.
+    """Return a log's digest after appending an entry; ``previous`` is the digest before that.
 
-    All three numbers and the result are unsigned 64-bit integers: ``blake2b(previous || term ||
-    digest, digest_size=8)``, every part big-endian.
+    ``term`` and ``digest`` describe the new entry. The arguments and the result are unsigned 64-bit
+    integers: ``blake2b(previous || term || digest, digest_size=8)``, every part big-endian.
 
     Raises:
         OutOfRange: A number is out of range; the program that wrote the trace is at fault.

@@ -18,19 +18,19 @@ from hearsay.checker.raft.prefix import Prefix, common, cut, empty_log, extend, 
 from hearsay.histories.cluster.trace import Answered, Applied
 
 BEFORE_ALL_TERMS: Final = -1
-"""The term in which the empty log counts as committed."""
+"""The ``commit_term`` of the empty log, which counts as committed before any real term."""
 
 
 @dataclass(frozen=True, slots=True)
 class TraceEvidence:
-    """The members whose trace is missing or incomplete when the check finishes (``silent``)."""
+    """The gaps in the traces: ``silent`` has the members whose trace is missing or incomplete."""
 
     silent: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
 class Election:
-    """A node that became leader, and the voters that its own log named at that time."""
+    """A won election: the ``leader``, and the ``voters`` according to its log at that time."""
 
     leader: str
     voters: tuple[str, ...]
@@ -66,7 +66,7 @@ class Cluster:
         self._terms: dict[int, Sighting] = {}
         self._begun: set[int] = set()
         self._foreign: dict[Prefix, None] = {}
-        """The entries that some node has appended, but that their term's leader has not (yet)."""
+        """Entries seen on some node, but not (yet) appended by the leader of their term."""
         self._images: dict[Prefix, tuple[int, Sighting]] = {}
         self._by_chain: dict[int, Prefix] = {EMPTY: self.root}
 
@@ -87,7 +87,7 @@ class Cluster:
     ) -> None:
         """Check a new leader for election safety and leader completeness.
 
-        ``log`` is what it held when elected, ``None`` if that is unknown.
+        ``log`` is the leader's log at its election, or ``None`` if that is unknown.
         """
         self._elections.setdefault(term, []).append(Election(here.node, voters, here))
         first = self.leaders.setdefault(term, here)
@@ -135,14 +135,17 @@ class Cluster:
         return prefix
 
     def find(self, index: int, term: int, digest: int) -> Prefix | None:
-        """Return the log with that last entry and chained digest, if any node had it."""
+        """Return the log with this last ``index`` and ``term`` and this chained ``digest``.
+
+        Return ``None`` if no node has had such a log so far.
+        """
         prefix = self._by_chain.get(digest)
         if prefix is None or (prefix.index, prefix.term) != (index, term):
             return None
         return prefix
 
     def snapshot(self, log: Prefix, image: int, here: Sighting) -> None:
-        """Check that all snapshots of ``log`` are equal; ``image`` is the digest of the new one."""
+        """Check that a new snapshot of ``log``, with digest ``image``, equals the first one."""
         first_image, first = self._images.setdefault(log, (image, here))
         if first_image != image:
             self._findings.report(
@@ -164,7 +167,7 @@ class Cluster:
     def was_durable(self, node: str, term: int, last_index: int, last_term: int) -> bool:
         """Return whether ``node``'s disk ever held entry ``last_index`` of ``last_term``.
 
-        Only times at which the current term on that disk was ``term`` or later count.
+        The entry counts only if the node's persisted term was at least ``term`` at the time.
         """
         first = bisect_left(self._durable_terms, term)
         return any(
@@ -200,12 +203,13 @@ class Cluster:
             self._learnt.setdefault(log, here)
 
     def truncated(self, dropped: Prefix, last_term: int, here: Sighting) -> None:
-        """Record that a node whose log ended with ``last_term`` truncated it at ``dropped``.
+        """Record that a node truncated its log, from the last entry of ``dropped`` onward.
 
-        It did so because a log with a later last term lacks ``dropped``.  If the leader of a term
-        up to ``last_term`` committed ``dropped``, now or later, no such log can exist.  (A commit
-        in a term after ``last_term`` proves nothing: a node may drop an entry that another leader
-        commits afterwards.)
+        ``last_term`` is the term of the node's last entry before the truncation. A node truncates
+        only in favour of a log with a later last term, and such a log has every entry committed in
+        terms up to ``last_term``. So it is a violation if ``dropped`` is committed in one of those
+        terms, whichever event arrives first. A commit in a later term proves nothing: a node may
+        drop an entry that another leader commits afterwards.
         """
         if dropped.truncated_term is None or last_term > dropped.truncated_term:
             dropped.truncated_term, dropped.truncated_seen = last_term, here
@@ -293,7 +297,7 @@ class Cluster:
                 )
 
     def _check_origins(self, findings: Violations) -> None:
-        """Check that some node voted in each term, and that each entry came from its leader."""
+        """Check that each term had a vote, and that each entry came from the leader of its term."""
         for term, here in self._terms.items():
             if term not in self._begun:
                 findings.report(
@@ -320,7 +324,7 @@ class Cluster:
             )
 
     def _foreignness(self, entry: Prefix, original: Prefix | None) -> str:
-        """Say how ``entry`` differs from the ``original`` that the leader wrote at its place."""
+        """Say how ``entry`` differs from ``original``, the leader's entry at that index, if any."""
         what = f"entry {entry.index} of term {entry.term}"
         leader = self.leaders.get(entry.term)
         if leader is None:
@@ -342,9 +346,10 @@ class Cluster:
     def _check_election(
         self, term: int, election: Election, evidence: TraceEvidence, findings: Violations
     ) -> None:
-        """Check that the leader had votes from a majority of the voters that its log named.
+        """Check that the new leader had the votes of a majority of ``election.voters``.
 
-        A vote counts once it was sent.  Voters without a complete trace may have voted, too.
+        A vote counts once it was sent. Voters without a complete trace are assumed to have voted
+        for the leader.
         """
         leader, voters = election.leader, election.voters
         given = self._votes.get(term, {}).get(leader, set()) | {leader}
@@ -366,10 +371,11 @@ class Cluster:
         evidence: TraceEvidence,
         findings: Violations,
     ) -> None:
-        """Check that a majority held the entry durably when the leader committed it.
+        """Check that a majority of ``members`` had an entry on disk when the leader committed it.
 
-        A member counts only if it was in the leader's term when it held the entry.  The first entry
-        that too few held is reported, and nodes that were misled by its commit are not blamed.
+        ``decision`` is that commit. A member counts only if it was in the leader's term when it
+        held the entry. If the leader committed several entries in a row without a majority, the
+        earliest is reported. Other violations that cite this commit are blamed on the leader.
         """
         leader = decision.sighting.node
         unheard = sum(member in evidence.silent and member != leader for member in members)
@@ -411,7 +417,10 @@ class Cluster:
         findings.blame_commit(decision.sighting)
 
     def _before(self, decision: TermPrefix) -> TermPrefix | None:
-        """Return the previous entry's commit if it has the same leader and term, else ``None``."""
+        """Return the commit of the entry just before the last one in ``decision.prefix``.
+
+        Return ``None`` unless the same leader committed both entries in the same term.
+        """
         prefix = decision.prefix.parent
         seen = prefix.commit_seen
         if seen is None or (prefix.commit_term, seen.node) != (

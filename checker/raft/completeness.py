@@ -43,10 +43,10 @@ class Completeness:
 
     Promises and elections may arrive in any order.
 
-    1. ``joins[k]`` is the longest promise made in the first k + 1 terms that have promises.  A log
-       that contains it contains all their promises, unless these diverge.
-    2. ``meets[k]`` is the common prefix of the logs of all leaders from the k-th election term on:
-       if it contains a promise, so do all these logs.
+    1. ``_joins[k]`` is the longest promise of the first k + 1 terms that have promises. Unless
+       promises diverge, a log that contains ``_joins[k]`` contains all promises of those terms.
+    2. ``_meets[k]`` is the common prefix of the logs of all leaders, from the k-th term with an
+       election onward. A promise contained in ``_meets[k]`` is contained in all these logs.
 
     Cost: O(log n) per promise and per election on a run that keeps the rule.
     """
@@ -78,7 +78,10 @@ class Completeness:
         raise AssertionError("every leader's log holds the prefix, but their common part does not")
 
     def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
-        """Record that a leader of ``term`` began with ``prefix``; return a violation, if any."""
+        """Record that a leader of ``term`` was elected with the log ``prefix``.
+
+        Return a violation if that log lacks a promise of an earlier term.
+        """
         election = TermPrefix(term, prefix, sighting)
         self._elections.setdefault(term, []).append(election)
         self._meet(term, prefix)
@@ -120,9 +123,9 @@ class Completeness:
 
 
 def add_longest(records: list[TermPrefix], record: TermPrefix) -> bool:
-    """Add ``record`` unless one of ``records`` extends it, and drop those that it extends.
+    """Add ``record`` to ``records``, keeping only logs that are not a prefix of another.
 
-    Return whether it was added.
+    Return whether ``record`` was added.
     """
     for known in records:
         if holds(known.prefix, record.prefix):

@@ -49,16 +49,19 @@ _FAULTS: Final = (
     Effect.SHIFTS_CLOCK,
     Effect.HINDERS_DISK,
 )
-"""The fault groups that abstract states distinguish; all others, such as crash-at, share one."""
+"""The fault effects that abstract states tell apart; all other faults form one extra group."""
 _BITS: Final = 12
-"""The bits of a state for one node: 5 roles, 3 relations of terms, 4 of logs, 2 x 2 of commit
-indices, 7 groups of faults or none, recovering or not: 5 * 3 * 4 * 4 * 8 * 2 = 3,840 values."""
+"""The number of bits that encode one node in an abstract state.
+
+A node has one of 5 roles, 3 term relations, 4 log relations, 4 commit relations, 8 fault groups
+(including "none") and 2 recovery states: 5 * 3 * 4 * 4 * 8 * 2 = 3,840 values.
+"""
 
 
 def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) -> frozenset[int]:
-    """Return the abstract states that a run visits; equal numbers are equal states, in all runs.
+    """Return the abstract states that a run visits, as integers that are comparable across runs.
 
-    A state is the multiset, over the nodes, of
+    A state is a multiset with one description per node, which consists of:
 
     1. role: follower, pre-candidate, candidate, leader, or down;
     2. term: the highest of all nodes, the one before it, or an older one;
@@ -130,7 +133,7 @@ class _Cluster:
         # The index and term of an entry determine the term of the entry before it (log matching).
         self._before: dict[tuple[int, int], int] = {}
         self._faults: dict[int, tuple[int, tuple[str, ...]]] = {}
-        """The group of each active fault and the nodes that it hit, by its number."""
+        """Maps the number of each active fault to its group and the nodes that it hit."""
 
     def take(self, name: str, event: _Told | FaultBegan | FaultEnded | NodeDied) -> None:
         match event:
@@ -198,7 +201,7 @@ class _Cluster:
         return (self._nodes[name] for name in names if name in self._nodes)
 
     def _hold(self, node: _Node, index: int, term: int) -> None:
-        """Replace the node's log by the one that ends with this entry.
+        """Replace the node's log by a log whose last entry has this ``index`` and ``term``.
 
         The earlier entries are reconstructed from what other nodes appended.
         """

@@ -16,9 +16,8 @@ _PAPER = "Ongaro & Ousterhout 2014"
 class Invariant(Enum):
     """A rule that every run must obey; the value is (name, where it is defined).
 
-    If one event breaks several rules, they are reported in the order of this list.  So the rules
-    that say who may lead, and when a leader may commit, come before what goes wrong when they are
-    broken.
+    If one event breaks several rules, they are reported in the order of this enum. The rules on
+    elections and commits come first, because breaking them causes the other violations.
     """
 
     ELECTED = ("elected by a majority", f"{_PAPER}, section 5.2")
@@ -60,7 +59,7 @@ class Invariant(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
-    """An event and its place in the trace; ``line`` counts the node's events from 1."""
+    """One event of a node's trace; ``line`` is its position in that trace, counted from 1."""
 
     node: str
     line: int
@@ -86,7 +85,7 @@ def is_wiped(event: Booted) -> bool:
 
 @dataclass(slots=True)
 class _Finding:
-    """The first violation of an invariant; ``seen_on`` counts all of them by node."""
+    """The first violation of an invariant; ``seen_on`` counts its violations on each node."""
 
     explanation: str
     sightings: tuple[Sighting, ...]
@@ -110,7 +109,7 @@ class Violations:
         *sightings: Sighting | None,
         blamed: Sighting | None = None,
     ) -> None:
-        """Record a violation; ``sightings`` are its evidence, and the last one revealed it.
+        """Record a violation; ``sightings`` are the events that prove it, the decisive one last.
 
         ``blamed`` is the event that broke the rule, if the other sightings only show the context.
         """
@@ -119,9 +118,10 @@ class Violations:
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
-        """Mark the unjustified commit ``wrong`` as the culprit of each violation that cites it.
+        """Mark the unjustified commit ``wrong`` as the cause of each violation that cites it.
 
-        Events in which the same node applied or acknowledged those entries are blamed likewise.
+        If the evidence shows the same node applying or acknowledging those entries afterwards, that
+        event is blamed in the same way.
         """
         assert isinstance(wrong.event, Committed), "only leaders that commit are blamed for it"
         for found in self._found.values():

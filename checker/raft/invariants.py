@@ -20,7 +20,7 @@ def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -
 
     Args:
         traces: All events of each node in its own order, restarts included.
-        budget: Only ``deadline`` applies; memory grows with the log entries alone.
+        budget: Only its ``deadline`` applies; memory is not limited.
 
     Returns:
         ``Invalid`` with one anomaly for each invariant violated (its first evidence and a count);

@@ -74,12 +74,13 @@ Steps: TypeAlias = Mapping[str, tuple[Point[T], ...]]
 class ClusterLife:
     """The record of what the nodes of a cluster did over time.
 
-    Leaderships, boots and ends ascend by time.  The times of different nodes can be compared for
-    drawing only, and only if the nodes share a clock.  The life of a killed node ends with its last
-    event before the next boot; the last life in a trace has no end, unless the node stopped.
+    Leaderships, boots and ends ascend by time. The times of different nodes can be compared for
+    drawing only, and only if the nodes share a clock. For a killed node, the ``End`` is at its last
+    event before the next boot. After a node's last boot there is an ``End`` only if the trace
+    records a stop.
 
     Attributes:
-        roles: As ``RoleChanged`` names them; a node that boots is a follower.
+        roles: The role names used by ``RoleChanged``; a node that boots is a follower.
         commit_points: Commit indices.
         logs: (index, term) of the last entry.
         sources: The node from which a follower pulls entries.
@@ -125,7 +126,7 @@ def cluster_life(
 
 
 def value_at(points: Sequence[Point[T]], at: int, otherwise: T) -> T:
-    """Return the value that held at a moment; ``otherwise`` before the first point."""
+    """Return the value of the series at time ``at``, or ``otherwise`` before its first point."""
     place = bisect_right(points, at, key=lambda point: point.at)
     return points[place - 1].value if place else otherwise
 
@@ -207,7 +208,7 @@ def _step(points: list[Point[T]], at: int, value: T) -> None:
 
 
 def _thin(points: list[Point[T]], points_max: int | None) -> tuple[Point[T], ...]:
-    """Return evenly spaced points, at most ``points_max``, with the first and the last."""
+    """Return at most ``points_max`` evenly spaced points, including the first and the last."""
     if points_max is None or len(points) <= points_max:
         return tuple(points)
     last = len(points) - 1

@@ -1,4 +1,4 @@
-"""Check the membership: which voters the log of a node names, and how they may change."""
+"""Check that each node uses the voters recorded in its log, and that voters change safely."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class ReportedMemberships:
         self._counted[here.node, line] = (log, voters, here)
 
     def finish(self, findings: Violations) -> None:
-        """Report nodes that used a different membership from the one that their log names."""
+        """Report each node that used other voters than those recorded in its own log."""
         for log, voters, here in self._counted.values():
             expected, seen = self._in_force(log, here.node)
             if voters != expected:
@@ -66,9 +66,10 @@ class ReportedMemberships:
 
 
 class Electorate:
-    """The voters in force at one node: the latest that its log names (Ongaro 2014, section 4.1).
+    """The current voters of one node, set by the last membership change in its log.
 
-    A membership change takes effect as soon as it is in the log, even before it is committed.
+    A membership change takes effect as soon as it is in the log, even before it is committed
+    (Ongaro 2014, section 4.1).
     """
 
     def __init__(self, node: str, memberships: ReportedMemberships, findings: Violations) -> None:
@@ -83,7 +84,7 @@ class Electorate:
         self.voters, self._since, self._seen = voters, self._memberships.since(log), here
 
     def counts(self, log: Prefix, here: Sighting) -> None:
-        """Record the node's voters and ``log``, to check at the end that they match.
+        """Record the node's current voters and ``log``, to compare them when the traces end.
 
         This is called when the node restarts, leads or commits.
         """
@@ -105,7 +106,10 @@ class Electorate:
         self.voters, self._since, self._seen = event.voters, event.index, here
 
     def installed(self, index: int, here: Sighting) -> None:
-        """Record that a snapshot up to ``index`` was installed; it may cover several changes."""
+        """Record that a snapshot up to ``index`` was installed.
+
+        A snapshot may skip over several membership changes at once.
+        """
         self._since, self._seen = max(self._since, index), here
 
     def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:

@@ -45,7 +45,7 @@ from hearsay.histories.quantities import counted
 
 
 class MalformedTrace(ValueError):
-    """An event that no node can have written; the message names node, line and field."""
+    """A trace has an event with an impossible value; the message names node, line and field."""
 
 
 class RaftMonitor:
@@ -54,9 +54,8 @@ class RaftMonitor:
     1. Feed each node's events in its own order; nodes may be interleaved in any way.  The order
        between nodes never changes which invariants are violated, only which violation is found
        first and how many are counted.
-    2. A violation that is found while events are fed in is final.  ``finish`` adds what only the
-    end of the traces can
-       show; it may be called at any time, repeatedly.
+    2. A violation found by ``feed`` is final. ``finish`` adds the checks that need complete traces;
+       it may be called at any time, and repeatedly.
     3. State machines are rebuilt from the log: after each boot a node applies from index 1, or from
        the entry after its snapshot.
     4. When a node installs a snapshot, its events wait until another node's events show which log
@@ -92,7 +91,7 @@ class RaftMonitor:
         return self._findings.anomalies()
 
     def finish(self) -> Verdict:
-        """Return the verdict, given that no more events come."""
+        """Return the verdict, assuming that no more events will arrive."""
         findings = self._findings.copy()
         evidence = self._evidence()
         if evidence.silent <= {waiting.name for waiting in self._waiting}:
@@ -130,7 +129,7 @@ class RaftMonitor:
 
 
 class _Node:
-    """Numbers the events of one node and passes each to the checks that it concerns."""
+    """The monitor of one node: it numbers the node's events and passes them to the checks."""
 
     def __init__(self, name: str, cluster: Cluster, findings: Violations) -> None:
         self.line = 0
@@ -163,7 +162,7 @@ class _Node:
         return self._from_the_start and self._replica.tracked and not self._queue
 
     def feed(self, event: NodeEvent) -> bool:
-        """Judge ``event``, or keep it for ``resume``.  Return whether it was judged."""
+        """Judge ``event``, or queue it if it must wait for other nodes; return true if judged."""
         if not self._queue and self._take(event):
             return True
         self._queue.append(event)
@@ -217,7 +216,10 @@ class _Node:
         return True
 
     def _judge(self, event: NodeEvent, log: Prefix | None, here: Sighting) -> None:
-        """Pass ``event`` to the checks; ``log`` is the prefix that an installed snapshot covers."""
+        """Pass ``event`` to the checks that concern it.
+
+        For ``SnapshotInstalled``, ``log`` is the log prefix that the snapshot covers.
+        """
         ballot, replica = self._ballot, self._replica
         match event:
             case Appended():

@@ -13,10 +13,10 @@ from hearsay.checker.raft.findings import Sighting
 class Prefix:
     """A log up to and including one entry.  Compared by identity.
 
-    ``seen`` is the first event that appended it.  ``Cluster`` sets the following:
-    ``commit_term`` is the lowest term whose leader committed it, ``truncated_term`` the highest
-    term in any log from which it was truncated; ``commit_seen`` and ``truncated_seen`` are those
-    events.
+    ``seen`` is the first event that appended this entry. ``Cluster`` sets four more fields.
+    ``commit_term`` is the lowest term whose leader committed the entry. ``truncated_term`` is the
+    highest last term of any log that was truncated starting at the entry. ``commit_seen`` and
+    ``truncated_seen`` are the corresponding events.
     """
 
     __slots__ = (
@@ -66,7 +66,7 @@ def empty_log() -> Prefix:
 
 
 def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Prefix, bool]:
-    """Return ``prefix`` with one more entry, and whether that log is new.
+    """Return ``prefix`` with one more entry, and whether that log is new to the tree.
 
     Raises:
         OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.

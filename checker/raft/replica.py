@@ -29,9 +29,9 @@ class Replica:
     Only the order of the node's own events is used; ``Cluster`` does the checks between nodes.
     ``tracked`` is true while the log is known; some violations make it unknown.
 
-    ``_written`` holds every log that the node had in memory since it last reported what is on its
-    disk, the durable one first.  A node that dies may restart with any of them: a write may have
-    completed although the node did not live to say so.
+    ``_written`` holds the node's last durable log, followed by every log that it has had in memory
+    since. After a crash the node may restart with any of them, because a write can reach the disk
+    without being recorded in the trace.
     """
 
     def __init__(self, node: str, cluster: Cluster, findings: Violations) -> None:

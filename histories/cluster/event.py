@@ -60,9 +60,9 @@ class Completed(
 class FaultBegan(Struct, frozen=True, kw_only=True, tag_field="event", tag="fault_began"):
     """A fault is active from ``time`` on, as the nemesis has confirmed.
 
-    ``fault`` numbers the faults of a run from 0.  ``kind`` is the name of the fault ("kill",
-    "isolate" ...), ``nodes`` are the nodes that it was aimed at when it began, and ``detail`` says
-    the rest in words ("n0 -x-> n1, n0 -x-> n2").
+    ``fault`` numbers the faults of a run from 0. ``kind`` is the name of the fault ("kill",
+    "isolate" ...), ``nodes`` are the nodes that it was aimed at when it began, and ``detail``
+    describes it further ("n0 -x-> n1, n0 -x-> n2").
     """
 
     time: Nanos
@@ -121,8 +121,8 @@ class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled
     """The result of waiting for the cluster to converge after all faults were healed.
 
     ``settled`` is true if there is one leader, and every node has the same log, committed and
-    applied.  ``detail`` describes that state, or says which nodes lacked what.  ``waits`` says
-    which nodes waited for others at that time.  ``last_reads_from`` is when the clients began their
+    applied. ``detail`` describes that state, or says how the nodes fell short of it. ``waits`` says
+    which nodes waited for others at that time. ``last_reads_from`` is when the clients began their
     final reads, ``None`` if they did not finish them.
     """
 

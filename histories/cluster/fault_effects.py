@@ -59,7 +59,7 @@ EFFECTS: Final = {kind: effect for effect, kinds in _EFFECTS.items() for kind in
 
 
 def effects_of(kind: str) -> Effect:
-    """Return what a fault of this kind does; ``Effect.NOTHING`` for kinds that are not ours."""
+    """Return what a fault of this kind does; ``Effect.NOTHING`` for an unknown kind."""
     return EFFECTS.get(kind, Effect.NOTHING)
 
 

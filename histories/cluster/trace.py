@@ -29,10 +29,10 @@ class TraceEvent(Struct, frozen=True, tag_field="type"):
 class Booted(TraceEvent, frozen=True, tag="booted"):
     """The node started, with the state that it found on its disk.
 
-    ``incarnation`` counts its starts from 1, except those that ended before their first
-    ``persisted``.  ``log_digest`` is the chained digest of the recovered log (see ``chain`` in
-    ``hearsay.checker.raft``), 0 if the log is empty.  ``members`` are the voters according to that
-    log.
+    ``incarnation`` numbers the node's starts from 1; if the node dies before its first
+    ``persisted`` event, the next start reuses the number. ``log_digest`` is the chained digest of
+    the recovered log (see ``chain`` in ``hearsay.checker.raft``), 0 if the log is empty.
+    ``members`` are the voters according to that log.
 
     ``snapshot_index`` and ``image_digest`` describe the snapshot that the state machine starts
     from; both are 0 without one.  ``recovering`` means that the node knows that it has lost its
@@ -98,7 +98,7 @@ class Truncated(TraceEvent, frozen=True, tag="truncated"):
 
 
 class Persisted(TraceEvent, frozen=True, tag="persisted"):
-    """This state is durable: from here on it survives a power loss."""
+    """The node's term, vote and log up to ``last_index`` are durable: they survive a power loss."""
 
     term: int
     vote: str | None
@@ -107,7 +107,7 @@ class Persisted(TraceEvent, frozen=True, tag="persisted"):
 
 
 class PositionTold(TraceEvent, frozen=True, tag="position_told"):
-    """The node sends a message in which it claims that its log is durable up to this position."""
+    """The node sends a message claiming that its log is durable up to entry ``last_index``."""
 
     term: int
     last_term: int
@@ -117,9 +117,10 @@ class PositionTold(TraceEvent, frozen=True, tag="position_told"):
 class Committed(TraceEvent, frozen=True, tag="committed"):
     """The node's commit index moved to ``index``, an entry of ``term``.
 
-    ``leader_term`` is the term in which the node, being leader, decided this by counting replicas;
-    ``None`` if the node learned it as a follower.  ``learned_from`` is the node whose answer to a
-    pull said so, or "gossip", or "" if that is not recorded; only diagnoses use it.
+    If the node committed the entry as leader, by counting replicas, ``leader_term`` is its term. If
+    it learned of the commit as a follower, ``leader_term`` is ``None``, and ``learned_from`` names
+    the source: the node that answered a pull, "gossip", or "" if not recorded. Only diagnoses use
+    ``learned_from``.
     """
 
     index: int
@@ -169,7 +170,8 @@ class SnapshotTaken(TraceEvent, frozen=True, tag="snapshot_taken"):
 class SnapshotInstalled(TraceEvent, frozen=True, tag="snapshot_installed"):
     """A snapshot of another node replaced the state machine and the log up to ``index``.
 
-    If the log holds that same entry, the entries after it are kept; otherwise all are dropped.
+    If the node's log has an entry with this ``index`` and ``term``, the entries after it are kept;
+    otherwise the whole log is dropped.
     """
 
     index: int
@@ -181,8 +183,8 @@ class SnapshotInstalled(TraceEvent, frozen=True, tag="snapshot_installed"):
 class MembershipChanged(TraceEvent, frozen=True, tag="membership_changed"):
     """The node counts the votes of ``voters`` from now on.
 
-    ``index`` is the log entry that holds this configuration; after a truncation that is an earlier
-    entry.  It is 0 for the configuration that the cluster began with.
+    ``index`` is the log entry that lists these voters, or 0 for the cluster's initial voters. It
+    can decrease, when a truncation removes a membership change.
     """
 
     index: int

@@ -17,18 +17,18 @@ from hearsay.histories.formats.source import BEGINNING, VALUE_MAX, Place, Progre
 from hearsay.histories.formats.syntax.edn import Fault, spans, unfinished, values, without_comments
 
 LONG: Final = 2**21
-"""The file size in bytes from which loading the compiled kernel pays off."""
+"""The file size in bytes from which it pays to load the compiled EDN parser, ``edn_kernel``."""
 
 _BLANK: Final = " \t\r\n,"
 _BRACKET: Final = re.compile(r"[\s,]*([\[(])")
 _CLOSING: Final = {"[": "]", "(": ")"}
 _BETWEEN_MAPS: Final = re.compile(r"\}[\s,]*(?:\#[\w.]+\s*)?\Z")
 _BETWEEN_MAX: Final = 200
-"""The number of characters before an entry that are searched for the end of the previous one."""
+"""The number of characters to search backwards from an entry for the end of the previous entry."""
 
 
 class Chunk(NamedTuple):
-    """Consecutive whole values of a file, with their text and the place where it begins."""
+    """A run of complete values from a file: where it begins, its text, and the parsed values."""
 
     place: Place
     text: str
@@ -37,7 +37,7 @@ class Chunk(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Documents:
-    """A file of EDN or JSON whose values are the entries of a history, in brackets or not.
+    """An EDN or JSON file of history entries, which may be enclosed in one pair of brackets.
 
     ``usual`` is a struct type that most entries fit, for faster decoding: see ``edn.values``.
     """
@@ -79,7 +79,7 @@ class Documents:
         return enumerate(chain.from_iterable(chunk.values for chunk in self.chunks(progress)))
 
     def place_of(self, number: int, field: str) -> Place:
-        """Return where ``field`` of entry ``number`` begins; if absent, where the entry begins."""
+        """Return where ``field`` starts in entry ``number``; if absent, where the entry starts."""
         for chunk in self.chunks():
             if number < len(chunk.values):
                 span = list(spans(chunk.text))[number]
@@ -126,7 +126,7 @@ def _next(
 
 
 def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tuple[list[Data], int]:
-    """Return the values in ``text[:end]``, and the offset at which they end.
+    """Parse ``text[:end]`` with ``read``; return the values and the offset just past them.
 
     If that slice does not parse, take all complete values of ``text`` instead.
     """

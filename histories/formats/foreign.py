@@ -1,4 +1,4 @@
-"""Read the files of other tools: each format is read as entries, which then become a history."""
+"""Read the history files of other tools: parse them into entries, then assemble a ``History``."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hearsay.histories.formats.syntax.edn import values
 
 _LOGS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
 _WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page")
-"""Formats in which an entry is a whole call: only the times show which call came first."""
+"""Formats with one record per whole call; only timestamps, not file order, show what came first."""
 
 
 def read_foreign(
@@ -87,7 +87,7 @@ def _shown(source: TextFile, progress: Progress) -> Iterator[porcupine.Operation
 
 
 def _place(source: TextFile, format_: str, number: int, field: str) -> Place:
-    """Return where a field of the entry with this number is in the file."""
+    """Return the line and column of ``field`` in entry ``number`` of the file."""
     if format_ in _LOGS:
         return _log(source, format_).place_of(number, field)
     if format_ in {"porcupine-page", "isolation-text"}:

@@ -23,7 +23,7 @@ class Exchange(NamedTuple):
 
 
 class LeftOut(NamedTuple):
-    """An operation that tells the checkers nothing, and why.
+    """A placeholder for an operation that is dropped because it tells the checkers nothing.
 
     The reason is a plural noun phrase, such as "reads that answered nil".  It is the same for all
     such operations, because they are counted by reason.
@@ -47,16 +47,16 @@ Reading: TypeAlias = Exchange | LeftOut
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """The calls that a kind of history consists of, by their tags: "read", "txn" ...
+    """The calls allowed in one kind of history: ``functions`` has their tags ("read", "txn" ...).
 
-    ``steps`` has the tags of the steps of its transactions.
+    ``steps`` has the tags of the steps allowed in a transaction.
     """
 
     functions: frozenset[str]
     steps: frozenset[str] = frozenset()
 
     def knows(self, call: Call) -> bool:
-        """Return whether such a history may hold ``call``."""
+        """Return whether the function of ``call``, and each of its steps, is allowed."""
         function, *steps = functions_of(call)
         return function in self.functions and self.steps.issuperset(steps)
 
@@ -76,8 +76,7 @@ class Form(Protocol):
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
         """Return this form, adapted to a file after looking at all its entries.
 
-        For example, only the whole file shows whether every value is a pair of a key and the value
-        proper.
+        For example, only the whole file shows whether all values are ``[key value]`` pairs.
 
         Args:
             entries: All entries of the file.

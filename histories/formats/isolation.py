@@ -3,8 +3,8 @@
     w(7,1,0,3)
     r(7,1,1,4)
 
-The numbers are key, value, session and transaction; a transaction -1 was aborted.  Each key holds 0
-at first.  The format has no times, only the order within each session.
+The numbers are key, value, session and transaction; transaction -1 marks an aborted step. Each key
+holds 0 at first. The format has no times, only the order within each session.
 """
 
 from __future__ import annotations

@@ -39,9 +39,10 @@ class Jepsen:
 
     Attributes:
         renamed: Maps function names in the file to the names to use instead.
-        clients: Maps the name of each client without a number to a temporary negative number.
+        clients: A temporary negative process number for each client that has a name instead of a
+            number.
         nemesis: The entries of the nemesis that were read so far.
-        fractional: The numbers of the entries whose time had a fraction, and so was in seconds.
+        fractional: The numbers of the entries with a fractional time, which is taken as seconds.
     """
 
     renamed: Mapping[str, str]
@@ -95,7 +96,10 @@ class Jepsen:
             )
 
     def in_one_unit(self, entries: list[HistoryEntry]) -> list[HistoryEntry]:
-        """Take all times as seconds, not nanoseconds, if any time in the file had a fraction."""
+        """Convert whole-number times from seconds to nanoseconds, if the file uses seconds.
+
+        A file is taken to use seconds if any of its times has a fraction.
+        """
         if not self.fractional:
             return entries
         return [
@@ -106,7 +110,7 @@ class Jepsen:
         ]
 
     def _client(self, entry: Mapping[Data, Data], number: int) -> int:
-        """Return the number of a client whose entry does not give it as a plain integer.
+        """Return a process number for an entry whose ``process`` is not a plain integer.
 
         The client may have a name, or no identifier at all.
         """

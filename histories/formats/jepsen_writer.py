@@ -45,7 +45,7 @@ NEMESIS: Final = ":nemesis"
 
 @dataclass(frozen=True, slots=True)
 class _Line:
-    """One entry.  ``process`` and ``value`` are EDN; ``order`` sorts entries of the same time."""
+    """One output line.  ``process`` and ``value`` are EDN text; ``order`` breaks ties in time."""
 
     time: Nanos
     order: int
@@ -66,13 +66,12 @@ class _Line:
 def jepsen_edn(history: History) -> Iterator[str]:
     """Yield the lines of a history in the order of time.
 
-    Values are pairs ``[key value]``, as with ``jepsen.independent``.  A compare-and-set that found
-    another value is written as ``:fail``, and so is a put whose version did not match.  An
-    indeterminate call that was never answered ends with an ``:info`` at the end, as it does when
-    Jepsen's client times out.  In a history with transfers, each transaction is written as a
-    ``:read`` of balances.  In any other history with transactions, a single read, write or append
-    becomes a ``:txn`` too.  The sum that an increment returned is left out: Jepsen's entry has room
-    only for the amount.
+    Values are pairs ``[key value]``, as with ``jepsen.independent``. A compare-and-set that found
+    another value is written as ``:fail``, and so is a put whose version did not match. An
+    indeterminate call gets an ``:info`` completion at the end of the history. In a history with
+    transfers, each transaction is written as a ``:read`` of balances. In any other history with
+    transactions, a single read, write or append becomes a ``:txn`` too. The sum that an increment
+    returned is left out: Jepsen's entry has room only for the amount.
     """
     end = _end(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}
@@ -115,7 +114,7 @@ def _of_op(op: Op, end: Nanos, *, is_bank: bool) -> Iterator[_Line]:
 
 
 def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
-    """Yield an ``:assign`` before each poll that does not continue where its process has stopped.
+    """Yield an ``:assign`` before each poll that does not resume at its process's last offset.
 
     The ``:assign`` names no log, which resets the position of the process in every log.
     """
@@ -219,7 +218,7 @@ def _steps(micro: Sequence[Micro], answered: tuple[Value, ...] | None) -> str:
 
 
 def _poll(key: str, polled: Value) -> str:
-    """Return ``[:poll {key [[offset element] ...]}]``, without the map if it was not answered."""
+    """Return ``[:poll {key [[offset element] ...]}]``, or ``[:poll]`` if there is no answer."""
     if not isinstance(polled, tuple):
         return "[:poll]"
     messages: list[Data] = [list(each) for each in zip(polled[::2], polled[1::2], strict=True)]

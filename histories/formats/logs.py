@@ -37,7 +37,7 @@ class LogFile:
     """A file with one entry per line.
 
     Attributes:
-        logged: True if each line begins with what a logger writes before its message.
+        logged: True if each line begins with a logger's prefix, such as level and timestamp.
         mixed: True if other lines appear between entries.
     """
 
@@ -74,7 +74,7 @@ class LogFile:
                 yield number, entry
 
     def place_of(self, number: int, field: str) -> Place:
-        """Return where ``field`` of entry ``number`` begins; if absent, where the entry begins."""
+        """Return where ``field`` starts in entry ``number``; if absent, where the entry starts."""
         line = next(islice(self.source.lines(), number, None))
         parts = self._pattern.fullmatch(line)
         assert parts is not None, "the line matched when the file was first read"
@@ -96,7 +96,7 @@ class LogFile:
         return parts
 
     def _values(self, found: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
-        """Return what follows the function in each line: a value, and perhaps an error."""
+        """Parse the EDN after the function name in each line: a value, and perhaps an error."""
         # The value of a nemesis entry need not be EDN.
         texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in found]
         try:
@@ -119,7 +119,7 @@ def _is_nemesis(parts: re.Match[str]) -> bool:
 
 
 def _error(parts: re.Match[str], said: list[Data]) -> Data:
-    """Return why a call did not end "ok"; some logs have this in place of the value."""
+    """Return the error of a log line, if any; some logs put it in the value's position."""
     if parts["error"]:
         return parts["error"]
     return said[-1] if said and parts["type"] in {"fail", "info"} else None

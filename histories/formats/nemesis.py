@@ -1,7 +1,8 @@
 """Read the actions of Jepsen's nemesis as faults.
 
-Jepsen writes an entry when the nemesis begins to do something, and another of the same function
-when that is done.  A fault lasts from its first entry to the last entry of the action that ends it:
+Jepsen writes two entries with the same function for each action of the nemesis: one when the action
+begins and one when it is done. A fault lasts from the first entry of the action that starts it to
+the second entry of the action that stops it:
 
     :start-partition ... :start-partition ... :stop-partition ... :stop-partition
     |<------------------------------- the fault -------------------------------->|
@@ -28,14 +29,15 @@ _ENDED_BY: Final = {
     "strobe-clock": ("reset-clock",),
     "partition": ("heal",),
 }
-"""The functions that end each lasting fault.  In addition, "stop-X" ends "start-X"."""
+"""Maps a function that starts a fault to those that stop it.  "stop-X" also stops "start-X"."""
 
 
 @dataclass(slots=True)
 class _Fault:
     """A fault whose entries are still being read.
 
-    ``told`` is the latest entry about its beginning, ``undone`` the latest one about its end.
+    ``begun`` is the first entry of the action that starts the fault, and ``told`` its latest entry.
+    ``undone`` is the latest entry of the action that stops the fault.
     """
 
     begun: HistoryEntry
@@ -61,7 +63,8 @@ def faults_of(
 
     Args:
         nemesis: The entries of the nemesis, in the order of the file.
-        clients: The entries of the clients, in the order of the file.  If empty, so is the result.
+        clients: The entries of the clients, in the order of the file. Without any, no faults are
+            returned.
         times: The times of the clients' entries.
     """
     if not clients:

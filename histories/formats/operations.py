@@ -1,4 +1,4 @@
-"""Turn the entries of a foreign history into its operations."""
+"""Turn the entries of another tool's history into operations."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NO_ORDER: Final = (
 
 
 class Assembled(NamedTuple):
-    """A foreign history as operations.  For the fields see ``read.Reading``."""
+    """Another tool's history, converted to operations.  For the fields see ``read.Reading``."""
 
     history: History
     left_out: tuple[tuple[str, int], ...]
@@ -40,8 +40,8 @@ def assemble(
     """Pair invocations with completions, and return the resulting history.
 
     If a process calls again after an indeterminate outcome it continues as a new process, because
-    the old call may still take effect.  If a call stands for several operations (a drain), each but
-    the first has a process of its own.
+    the old call may still take effect. If a call stands for several operations (such as the
+    ``:drain`` of a queue), each operation after the first gets a new process.
 
     Args:
         entries: In the order of the file, without those of the nemesis.
@@ -70,7 +70,7 @@ def assemble(
 
 
 _Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
-"""A call: when it began, its position in the file, when it ended, and its two entries."""
+"""A call: (start time, position in the file, end time, invocation, completion or ``None``)."""
 
 
 def _calls(

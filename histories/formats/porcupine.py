@@ -3,8 +3,9 @@
     {"ClientId": 4, "Input": {"Op": "put", "Key": "x", "Value": "2"}, "Call": 5,
      "Output": {}, "Return": 9}
 
-Users of Porcupine choose what ``Input`` and ``Output`` are; the names above and those of MIT's
-course 6.5840 are known.  The page describes each operation instead, as in ``get('x') -> '2'``.
+Each user of Porcupine defines the fields of ``Input`` and ``Output``. This module understands the
+names above and those of MIT's course 6.5840. The page has a text for each operation instead, such
+as ``get('x') -> '2'``.
 """
 
 from __future__ import annotations
@@ -152,7 +153,10 @@ def _overlapping(operations: Sequence[Operation]) -> set[int]:
 
 
 def _fields(value: Data) -> dict[str, Data]:
-    """Return the map ``value`` with keys normalized ("Client_Id" to "clientid"); {} if no map."""
+    """Return the map ``value`` with normalized keys: "Client_Id" becomes "clientid".
+
+    Return an empty dict if ``value`` is not a map.
+    """
     if not isinstance(value, dict):
         return {}
     return {str(name).replace("_", "").lower(): item for name, item in value.items()}
@@ -173,7 +177,10 @@ def _versioned(fields: Mapping[str, Data]) -> Data:
 
 
 def _answer(f: str, outputs: Mapping[str, Data]) -> Data:
-    """Return the answer in the Output of a call of ``f``; a write can only answer false."""
+    """Return the answer in the Output of a call of ``f``.
+
+    For a write, the result is ``False`` if the Output says so, and otherwise ``None``.
+    """
     if f in _LOOKUPS:
         return _first(outputs, "found", "exists", "value", "v", "val")
     answer = _versioned(outputs)
@@ -218,7 +225,7 @@ def _described(text: str, line: int) -> tuple[str, str | None, Data, Data, str]:
 
 
 def _listed(text: str) -> list[Data]:
-    """Return the items of a list that is separated by commas, with or without quotes."""
+    """Split comma-separated text into values; each item may be quoted or bare."""
     found: list[Data] = []
     at = 0
     while at < len(text) and (item := _ITEM.match(text, at)):
@@ -232,5 +239,5 @@ def _listed(text: str) -> list[Data]:
 
 
 def _integer(value: Data) -> Data:
-    """Return an integer that is written as text as an ``int``, and anything else as it is."""
+    """Convert a string such as "12" to an ``int``; return any other value unchanged."""
     return int(value) if isinstance(value, str) and _WHOLE.fullmatch(value) else value

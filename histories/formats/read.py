@@ -33,9 +33,9 @@ FORMATS: Final = (
 
 _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
-"""Errors in longer lines (in characters) have no column, because finding it would take too long."""
+"""The longest line, in characters, in which an error's column is searched; the search is slow."""
 _SCANNED_FROM: Final = 2**24
-"""The journal size in bytes from which loading the compiled kernel pays off."""
+"""The journal size in bytes from which it pays to load the compiled parser, ``journal_scanner``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +196,7 @@ def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
 
 
 def _column(line: str, field: str | None) -> int:
-    """Return the column of a field in a line of JSON; "call.f" is a field within a field."""
+    """Return the column, from 1, of ``field`` in a line of JSON; "call.f" names a nested field."""
     begin = 0
     try:
         for name in (field or "").split("."):

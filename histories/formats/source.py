@@ -21,7 +21,7 @@ VALUE_MAX: Final = 2**24
 
 _GZIP: Final = b"\x1f\x8b"
 _PACKED_TIMES: Final = 8
-"""The factor by which most compressed histories grow when they are unpacked."""
+"""The typical compression ratio of a history, used to estimate its unpacked size."""
 
 _UNPACKED_FREE: Final = 2**28
 _UNPACKED_TIMES: Final = 200
@@ -32,10 +32,10 @@ A file may always unpack to ``_UNPACKED_FREE`` bytes.
 
 _JOURNAL: Final = "journal.jsonl"
 IN_STORE: Final = ("history.edn", "history.edn.gz", "history.txt", "jepsen.log", "latest")
-"""The files of each test in a Jepsen store, the best first; "latest" links to the last run."""
+"""The names to look for in a Jepsen store, in order of preference; "latest" links to a run."""
 
 Progress: TypeAlias = Callable[[int], None]
-"""A function that is told how many more bytes of the file were read."""
+"""A callback that receives the number of bytes read since its last call."""
 
 
 class Place(NamedTuple):
@@ -45,7 +45,7 @@ class Place(NamedTuple):
     column: int
 
     def after(self, text: str, end: int | None = None) -> Place:
-        """Return the place right after ``text[:end]``, if ``text`` begins here."""
+        """Return the place right after ``text[:end]``, given that ``text`` starts at this place."""
         end = len(text) if end is None else end
         lines = text.count("\n", 0, end)
         if not lines:

@@ -1,4 +1,4 @@
-"""Find out when the calls of a foreign history began and ended, as far as its file shows.
+"""Find out when the calls in another tool's history began and ended, as far as the file shows.
 
 The entries of a file come in some order, and usually have timestamps.  There are three cases:
 
@@ -135,11 +135,12 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
 def _widened(
     entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
 ) -> list[int]:
-    """Return a new time for each entry, so that calls overlap unless file order and times agree.
+    """Extend the calls' intervals, so that one precedes another only if order and times agree.
 
-    An invocation gets the earliest time of itself and all later entries; a completion gets the
-    latest time of itself and all earlier entries.  But calls of one process are never made to
-    overlap.  So the calls of a process that never pauses might not be widened at all.
+    The result has a new time for each entry. An invocation gets the earliest time of itself and all
+    later entries; a completion gets the latest time of itself and all earlier entries. But calls of
+    one process are never made to overlap, so back-to-back calls might not be widened at all.
+
     ``own`` has the time of each entry, and ``latest`` the running maximum of ``own``.
     """
     times = list(own)

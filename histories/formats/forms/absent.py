@@ -1,4 +1,4 @@
-"""The form of histories in which nil is an answer: it means that nothing was there."""
+"""The form of histories in which a read of nil means "absent" rather than "unknown"."""
 
 from __future__ import annotations
 

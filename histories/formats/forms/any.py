@@ -1,4 +1,4 @@
-"""The form of a file whose kind of test is unknown, for commands that only show it."""
+"""The form of a file whose kind of test is unknown, for commands that only display the history."""
 
 from __future__ import annotations
 

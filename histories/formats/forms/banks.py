@@ -16,8 +16,8 @@ from hearsay.histories.formats.forms.base import NIL, Objects, in_words, integer
 class Banks(Objects):
     """The form of banks: ``:transfer {:from 0 :to 1 :amount 5}`` and ``:read`` of ``{0 10, 1 20}``.
 
-    A read asks for every account that any successful read or transfer in the file names.  An
-    account that is missing from its answer counts as nil.
+    Each read becomes a transaction over all accounts that appear in any successful read or transfer
+    of the file. An account that is missing from the read's answer counts as nil.
 
     Attributes:
         accounts: The accounts of each bank, in the order of the file.

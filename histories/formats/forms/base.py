@@ -1,4 +1,4 @@
-"""The base of the forms of single objects: keys, outcomes and plain values."""
+"""The base class of forms for single objects, and helpers to convert keys, outcomes and values."""
 
 from __future__ import annotations
 
@@ -17,11 +17,10 @@ NIL: Final = LeftOut("reads that answered nil")
 
 @dataclass(frozen=True, slots=True)
 class Objects:
-    """A form for calls on single objects.  Each call names its object, or all are on the same one.
+    """The base class of forms in which each call acts on one object, identified by a key.
 
     Attributes:
-        keyed: True if each value is a pair of a key and the value proper (Jepsen's independent
-            keys).
+        keyed: True if each entry's value is a ``[key value]`` pair (Jepsen's independent keys).
         nil_is_absent: See ``Form.suited_to``.
     """
 
@@ -30,7 +29,7 @@ class Objects:
 
     vocabulary: ClassVar[Vocabulary]
     only_key: ClassVar[str]
-    """The key of the object if calls name none."""
+    """The default key, for entries that do not name one."""
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         return replace(self, keyed=are_keyed(entries), nil_is_absent=nil_is_absent)
@@ -87,9 +86,9 @@ def unanswered(completion: HistoryEntry | None) -> Outcome:
 
 
 def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
-    """Return whether every value is a pair of a key and the value proper.
+    """Return whether the value of every "invoke" and "ok" entry is a ``[key value]`` pair.
 
-    In a compare-and-set the value proper must be a pair, too, since ``[3 4]`` alone has no key.
+    A compare-and-set must look like ``[key [3 4]]``, because ``[3 4]`` alone has no key.
     """
     told = [entry for entry in entries if entry.type in ("invoke", "ok")]
     return bool(told) and all(
@@ -148,7 +147,7 @@ def in_words(value: Data) -> str:
 
 
 def in_edn(value: Data) -> str:
-    """Return a value as EDN; equal values have the same text, whatever the order of their maps."""
+    """Return a value as EDN text, with map entries sorted so that equal values give equal text."""
     match value:
         case None:
             return "nil"

@@ -117,7 +117,7 @@ class Queues(Objects):
 
 
 def _collection(told: Data, nil_is_absent: bool) -> Ok | LeftOut:
-    """Return the outcome of a read that answered ``told`` for a whole set or list."""
+    """Return the outcome of a read of a whole set or list; ``told`` is the value returned."""
     if told is None:
         return Ok(((),)) if nil_is_absent else NIL
     return Ok((elements(told),))

@@ -59,8 +59,8 @@ class Counters(Objects):
 class Locks(Objects):
     """The form of locks: ``:acquire`` and ``:release``.  The process is the owner.
 
-    If the value is a number, it is the number of permits.  An acquisition may return a fencing
-    token, by itself or as ``:fence`` in a map.
+    If the invocation's value is a positive integer, it is the number of permits. An acquisition may
+    return a fencing token, by itself or as ``:fence`` in a map.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"acquire", "release"}))

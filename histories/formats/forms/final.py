@@ -1,4 +1,4 @@
-"""The form of histories of systems that converge: only the reads at the end count."""
+"""The form for eventually consistent systems, where only the final reads are judged."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ EARLY: Final = LeftOut("reads before the final ones, which may be stale")
 
 @dataclass(frozen=True, slots=True)
 class FinalReads:
-    """A wrapper around a form: if some reads are ``:final? true`` (Maelstrom), only those count."""
+    """A wrapper around a form that drops all reads except those marked ``:final? true``.
+
+    Maelstrom writes that mark. If no entry of the file has it, all reads are kept.
+    """
 
     form: Form
     marked: bool = False

@@ -23,14 +23,14 @@ class Logs:
         [[:send k 7]     [:poll]]
         [[:send k [4 7]] [:poll {k [[3 6] [4 7]]}]]
 
-    The first line is an invocation, the second its completion.  The completion has each message as
-    ``[offset message]``; an unknown offset is nil.  A consumer polls each log from where it last
-    stopped.  An ``:assign`` keeps its positions in the logs named, and discards the others. After
-    ``:subscribe`` its position may change at any time.
+    The first line is an invocation, the second its completion. The completion has each message as
+    ``[offset message]``; an unknown offset is nil. A consumer polls each log from where it last
+    stopped. After an ``:assign``, the consumer keeps its positions only in the logs that were
+    assigned. After a ``:subscribe``, its positions may change at any time.
 
     Attributes:
-        starts: Maps the number of a completion to the offset in each log at which its polls are
-            expected to start.
+        starts: The offsets at which polls are expected to start, by the entry number of the
+            completion and then by log.
     """
 
     starts: Mapping[int, Mapping[str, int]] = field(default_factory=dict)
@@ -117,7 +117,7 @@ def _steps(entry: HistoryEntry) -> list[list[Data]]:
 
 
 def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:
-    """Return the send that a step stands for, and the offset that its completion reports."""
+    """Convert a ``:send`` step to (``Send``, offset); the offset is ``None`` if unknown."""
     match step[2]:
         case [None | int() as offset, message] if ended:
             return Send(in_words(step[1]), scalar(message)), offset
@@ -126,7 +126,7 @@ def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:
 
 
 def _ends(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
-    """Yield, for each log that was polled, the offset after its last message."""
+    """Yield (log, offset just past the last polled message) for each log that ``entry`` polled."""
     try:
         polled = list(_polled(entry))
     except Unreadable:

@@ -40,7 +40,7 @@ class Presence(Snapshots):
     """
 
     written: dict[str, dict[str, None]] = field(default_factory=dict)
-    """The registers of each key, in the order of their first write."""
+    """The names of the registers that stand for each key's values, in order of first appearance."""
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         form = super(Presence, self).suited_to(entries, nil_is_absent=nil_is_absent)
@@ -79,7 +79,7 @@ class Presence(Snapshots):
 
 @dataclass(frozen=True, slots=True)
 class Subkeys(Snapshots):
-    """The form of ``:write k``, which writes the subkeys of k one after the other, and ``:read``.
+    """The form in which ``:write k`` writes several subkeys of k in turn, and ``:read`` gets them.
 
     A read returns ``[k [...]]``.  The list has the value of each subkey, in reverse order of
     writing, and nil for an absent subkey.

@@ -13,7 +13,7 @@ from hearsay.histories.formats.forms.base import NIL, Objects, scalar
 
 @dataclass(frozen=True, slots=True)
 class Registers(Objects):
-    """The form of registers: ``:read``, ``:write 3``, and ``:cas [3 4]``, "ok" if it found 3."""
+    """The form of registers: ``:read``, ``:write 3``, and ``:cas [expected replacement]``."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     only_key: ClassVar = "register"

@@ -32,8 +32,9 @@ STORE: Final = ""
 class Transactions:
     """A form that recognizes transactions by their steps, whatever ``:f`` says.
 
-    The exception is Jepsen's test of predicate reads, where each key has two cells.  Its entry
-    ``:insert [k [nil 7]]`` means: if both cells of k are empty, put 7 into the second.
+    The exception is ``:insert``, from Jepsen's test of predicate reads, where each key has two
+    cells. The entry ``:insert [k [nil 7]]`` means: if both cells of k are empty, put 7 into the
+    second.
 
     Attributes:
         writes: The steps allowed besides reads: "append" (lists), "write" (registers), or both.
@@ -134,7 +135,7 @@ _Steps: TypeAlias = list[_Append | _Read]
 class UsualOnLists(
     HistoryEntry, frozen=True, kw_only=True, gc=False, rename={"number": "index", "final": "final?"}
 ):
-    """A client's entry in the shape that nearly all entries of a list-append history have.
+    """A typed entry of a list-append history, used as a fast path; nearly all entries fit it.
 
     It is decoded from JSON in one go, twice as fast as into generic maps and lists.  ``number`` is
     Jepsen's own index, which nearly always is the position in the file.

@@ -23,11 +23,12 @@ NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version"
 
 @dataclass(frozen=True, slots=True)
 class Versions(Objects):
-    """The form of ``:put [value version]`` and ``:get``, which returns that pair, or nil if absent.
+    """The form of versioned registers: ``:put [value version]`` and ``:get``.
 
-    Either pair may also be a map, ``{:value "a" :version 3}``, and may be paired with its key.  The
-    key may also be inline, as in ``[key value version]`` or ``{:key ...}``.  The invocation of a
-    get may give just the key.
+    A get returns ``[value version]``, or nil if the key is absent. In both calls the pair may also
+    be a map, ``{:value "a" :version 3}``, and may be nested in ``[key pair]``. The key may also be
+    inline, as in ``[key value version]`` or ``{:key ...}``. The invocation of a get may give just
+    the key.
 
     The service's errors say more than ``:fail``: "ErrVersion" means that the version did not match,
     "ErrNoKey" that there was no key, "ErrMaybe" that the put may have taken effect, but cannot do
@@ -100,7 +101,7 @@ _GETS: Final = frozenset({"get", "read"})
 
 
 def _pair(value: Data) -> tuple[Data, Data] | None:
-    """Return a value and its version; ``None`` if there is no such pair."""
+    """Return (value, version) from a two-element list or a map; ``None`` for anything else."""
     match value:
         case [held, version]:
             return held, version
@@ -111,7 +112,7 @@ def _pair(value: Data) -> tuple[Data, Data] | None:
 
 
 def _field(value: Data, name: str) -> Data:
-    """Return a field of a map, however its name is capitalized: Go writes "Version" ..."""
+    """Return the field ``name`` of the map ``value``, ignoring case; ``None`` if there is none."""
     if not isinstance(value, dict):
         return None
     return next((item for key, item in value.items() if str(key).lower() == name), None)

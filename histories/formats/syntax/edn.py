@@ -7,7 +7,7 @@ the bars), the pieces in between are translated to JSON, and a decoder in C read
     {:type :ok, :value [[:r |7| [|1 2|]]]}
     {"":["type","ok","value",[["r",7,[1,2]]]]}
 
-Few different pieces occur, and each is translated once.  A map becomes the list of its keys and
+Few distinct pieces occur, so their translations are cached. A map becomes the list of its keys and
 values, because a JSON object would hide that a key occurs twice.
 
 Nothing is evaluated, and tags are dropped.  The fast path keeps no positions: if something is
@@ -39,10 +39,10 @@ _SAME_IN_JSON: Final = re.compile(
       | (?<=(?<!\\)") [^"\\]*+ (?:\\.[^"\\]*+)*+ "))""",
     re.VERBOSE | re.DOTALL,
 )
-"""Matches a string, or integers that are separated by one blank each.
+"""Matches a string, or a run of integers separated by single spaces.
 
-The repeated group looks ahead, so that it fails at its beginning or not at all: if it failed in its
-middle, Python 3.11.2 (Debian's) would keep the partial match.
+The lookahead in the repeated group ensures that the group never fails halfway through. Python
+3.11.2 (Debian's) would wrongly keep such a partial match.
 """
 
 _TOKEN: Final = re.compile(
@@ -81,7 +81,7 @@ def values(text: str, *, is_long: bool = False, usual: type[Struct] | None = Non
 
     Args:
         text: Complete EDN or JSON values.
-        is_long: True if loading a kernel pays off, because the text is a part of a large file.
+        is_long: True if the text is part of a large file, so that it pays to load ``edn_kernel``.
         usual: The struct type into which the values of a large file are decoded, if they fit.
 
     Raises:
@@ -107,7 +107,7 @@ def values(text: str, *, is_long: bool = False, usual: type[Struct] | None = Non
 
 
 def _structs(compiled: bytes, usual: type[Struct]) -> list[Any]:
-    """Return entries as structs of type ``usual``, and those that do not fit as plain data."""
+    """Decode a JSON array into structs of type ``usual``; items that do not fit stay plain data."""
     try:
         return msgspec.json.decode(compiled, type=list[usual])  # type: ignore[valid-type]
     except msgspec.ValidationError:
@@ -158,7 +158,7 @@ def _escaped(control: re.Match[str]) -> str:
 
 
 class _Translations(dict[str, str]):
-    """The JSON for each piece of text between two values, translated when it is first asked for."""
+    """A cache of JSON translations for the text between strings and integers, filled on demand."""
 
     def __missing__(self, text: str) -> str:
         if len(self) > _REMEMBERED_MAX:
@@ -171,7 +171,7 @@ _BETWEEN: Final = _Translations()
 
 
 def _translated(text: str) -> str:
-    """Translate a piece between two values, such as ``, :value [[:r``, to JSON."""
+    """Translate the text between two strings or integers, such as ``, :value [[:r``, to JSON."""
     parts: list[str] = []
     follows_value = True
     at = int(text.startswith(":"))  # JSON has a colon right after the name of a field.
@@ -197,7 +197,7 @@ _OPENS: Final = {"[": "[", "(": "[", "{": '{"":[', "#{": '{"#":['}
 
 
 def _atom(text: str) -> str:
-    """Return an atom, which is neither a string nor a collection, as JSON.  Raises ValueError."""
+    """Translate an EDN atom (keyword, symbol, number, nil ...) to JSON.  Raises ValueError."""
     if text[0] in ":\\":
         return json.dumps(text[1:])
     if text in _CONSTANTS:
@@ -218,7 +218,7 @@ _CONSTANTS: Final = {"nil": "null", "null": "null", "true": "true", "false": "fa
 
 
 def _plain(value: Any) -> Data:
-    """Convert decoded JSON: restore maps and sets from the objects that stand for them."""
+    """Convert decoded JSON to plain data: ``{"": [...]}`` is a map, ``{"#": [...]}`` a set."""
     if type(value) is list:
         return [_plain(item) if type(item) in _COLLECTIONS else item for item in value]
     if type(value) is not dict:
@@ -249,8 +249,8 @@ def _map(items: list[Data]) -> dict[Data, Data]:
 class Span:
     """The beginning and end of a value in a text.
 
-    If it is a map, ``fields`` says where each of its values begins, by the key as it is written,
-    without quotes and colons.
+    If the value is a map, ``fields`` maps each key (without quotes and colons) to the offset at
+    which the key's value begins.
     """
 
     begin: int

@@ -68,8 +68,7 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
 
     Args:
         text: Whole values, one after another.
-        out: Receives the JSON.  It is ``GROWTH_MAX`` times as long as ``text``, and a little
-            longer.
+        out: The buffer for the JSON, a few bytes longer than ``GROWTH_MAX * len(text)``.
 
     Returns:
         The number of bytes of ``out`` that are filled, or ``STRANGE``.
@@ -135,7 +134,7 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
 
 @njit(cache=True)
 def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> bool:
-    """Return whether the map key ``out[begin:end]`` is a string that is new in the current entry.
+    """Return whether the key ``out[begin:end]`` is a string not yet used in the outermost map.
 
     ``keys[:number]`` has the offsets in ``out`` of the earlier keys; this key is added.  The empty
     string and strings that begin with "#" are refused, because they stand for collections.
@@ -167,7 +166,10 @@ def _copy(text: UInt8s, out: UInt8s, to: int) -> int:
 
 @njit(cache=True)
 def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
-    """Copy a string with its quotes.  Return its end in ``text`` (-1 on failure) and in ``out``."""
+    """Copy the string that starts at ``text[at]``, with its quotes, to ``out[to:]``.
+
+    Return the index just past the string in ``text`` (-1 on failure) and in ``out``.
+    """
     out[to] = 34
     at, to = at + 1, to + 1
     while at < text.size and text[at] >= 32:
@@ -187,7 +189,10 @@ def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
 
 @njit(cache=True)
 def _copy_atom(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
-    """Write an atom as JSON.  Return its end in ``text`` (-1 on failure) and in ``out``."""
+    """Write the keyword, symbol or number that starts at ``text[at]`` to ``out[to:]`` as JSON.
+
+    Return the index just past it in ``text`` (-1 on failure) and in ``out``.
+    """
     end = at
     while end < text.size and 48 <= text[end] <= 57:
         out[to + end - at] = text[end]
@@ -228,7 +233,7 @@ def _same(text: UInt8s, other: UInt8s) -> bool:
 
 @njit(cache=True)
 def _is_number(text: UInt8s) -> bool:
-    """Return whether this is a number in JSON.  Those with exponents are left to ``edn.values``."""
+    """Return whether ``text`` is a valid JSON number without an exponent."""
     begin = 1 if text[0] == 45 else 0
     points = 0
     for i in range(begin, text.size):

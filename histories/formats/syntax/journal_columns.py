@@ -2,9 +2,9 @@
 
     journal file -> bytes -> kernel -> tables of numbers -> Columns -> History
 
-The result equals ``history_of(read_journal(path))``.  A journal that breaks a law of ``Op``, or
-encodes a value differently from ``JournalWriter``, is declined and left to that slower path, which
-can say what is wrong.  So is a journal whose completions name a node.
+The result equals ``history_of(read_journal(path))``. This module declines a journal that breaks a
+law of ``Op``, encodes a value differently from ``JournalWriter``, or names a node in a completion.
+The caller then falls back on ``read_journal``, which is slower but can say what is wrong.
 """
 
 from __future__ import annotations
@@ -60,12 +60,16 @@ _ANSWERS_MIN: Final = np.array([not answers_with(call, 0) for call in SAMPLES], 
 _ANSWERS_MAX: Final = np.array([answers_with(call, 1) for call in SAMPLES], dtype=np.uint8)
 _OK, _INFO = OUTCOMES.index("ok"), OUTCOMES.index("info")
 _UNSPELLED: Final = b"-0.0"
-"""-0.0 equals 0.0 but is spelled differently, so a journal with this text is declined."""
+"""A journal with this value is declined: it equals 0.0, but would get a different number."""
 
 
 @dataclass(frozen=True, slots=True)
 class Scanned:
-    """A history and the journal's other events; ``torn`` describes an unfinished last line."""
+    """The result of scanning a journal.
+
+    ``events`` has the events that are not invocations or completions, such as faults. ``torn``
+    describes an unfinished last line, if there is one.
+    """
 
     history: History
     torn: str | None
@@ -86,7 +90,7 @@ def scan_journal(path: Path, progress: Callable[[int], None]) -> Scanned | None:
     Raises:
         UnreadableHistory: The file cannot be opened or read.
 
-    Cost: O(n) time; memory for the columns and for each different text once.
+    Cost: O(n) time; memory for the columns and one copy of each distinct key, value and reason.
     """
     tables = _Tables()
     try:
@@ -122,8 +126,9 @@ def _read(path: Path, tables: _Tables, progress: Callable[[int], None]) -> str |
 class _Tables:
     """The tables that the kernel fills.  They are enlarged before each block is scanned.
 
-    ``calls`` and ``answers`` hold, by operation, what does not fit into columns; ``others`` has the
-    events that are not operations.
+    ``calls`` and ``answers`` map an operation's index to its call or outcome, if that does not fit
+    into the tables (transfers and transactions). ``others`` has the events that are not invocations
+    or completions.
     """
 
     state: Int64s = field(default_factory=lambda: np.zeros(5, dtype=np.int64))
@@ -316,7 +321,7 @@ def _decoded(tables: _Tables) -> tuple[Value, ...]:
 
 
 def _require_laws(columns: Columns, tables: _Tables) -> None:
-    """Raise ``_Declined`` if the operations break a law of ``Op`` that the kernel ignores."""
+    """Check the laws of ``Op`` that the kernel does not; raise ``_Declined`` if one is broken."""
     count = tables.rows
     called = tables.longs[scanner.CALLED_BY, :count]
     answered = tables.longs[scanner.ANSWERED_BY, :count]

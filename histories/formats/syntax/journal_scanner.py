@@ -1,15 +1,15 @@
 """A compiled kernel that reads the lines of a journal as bytes, millions of events a second.
 
 It parses only lines formatted exactly as ``JournalWriter`` writes them, and only calls and outcomes
-that fit into ``Columns``.  Every other line is left to the caller.  Texts (keys, values, reasons)
-become numbers, one for each different spelling.  The results go into three tables, ``longs``,
-``smalls`` and ``bytes_``, which have a column for each operation.  For example:
+that fit into ``Columns``. Every other line is left to the caller. The JSON of a key, value or
+reason is called a *text*; each distinct text gets a number. The results go into three tables,
+``longs``, ``smalls`` and ``bytes_``, which have a column for each operation. For example:
 
     {"event":"invoked","time":9,"op":3,"process":1,"call":{"f":"write","key":"k7","value":5}}
     column 3 of longs: 9, 9, 1 ...; of smalls: the numbers of "k7" and 5; of bytes_: write, info
 
-The caller must check that every text is spelled as the writer spells it, so that different
-spellings are different values.  It must also check the laws of a history.
+The caller must check that every text is encoded exactly as ``JournalWriter`` would encode it, so
+that different texts mean different values. The caller must also check the laws of ``Op``.
 """
 
 from __future__ import annotations
@@ -30,13 +30,20 @@ both events in the journal (``ANSWERED_BY`` is ``NO_VALUE`` while the operation 
 """
 
 KEY, ARGUMENT, EXPECTED, RESULT, REASON = range(5)
-"""Rows of ``smalls`` (int32): numbers of texts, ``NO_VALUE`` where there is none."""
+"""Rows of ``smalls`` (int32).  A cell has a text's number (``intern_text``), or ``NO_VALUE``."""
 
 FUNCTION, OUTCOME, ANSWERS = range(3)
-"""Rows of ``bytes_`` (uint8): indices into ``FUNCTIONS`` and ``OUTCOMES``; the answer's length."""
+"""Rows of ``bytes_`` (uint8).
+
+They are an index into ``FUNCTIONS``, an index into ``OUTCOMES``, and the number of values returned.
+"""
 
 ROWS, EVENTS, TEXTS, BYTES, LATEST = range(5)
-"""Elements of ``state``: counts of operations, events, texts and their bytes; the latest time."""
+"""Indices into the array ``state``.
+
+It holds the numbers of operations, events, distinct texts and stored text bytes so far, and the
+time of the latest event.
+"""
 
 STRANGE: Final = -1
 """The result for a line that the kernel cannot parse; the caller decodes it in Python."""
@@ -60,7 +67,7 @@ _FIELDS: Final = {
     "generate-id": (),
     "put": (("value", ARGUMENT), ("version", EXPECTED)),
 }
-"""The fields after the key of each call, in the order of the line, and their rows in ``smalls``."""
+"""Maps each function to its fields after "key", in line order, as (name, row in ``smalls``)."""
 
 
 def _text(text: str) -> UInt8s:
@@ -71,7 +78,10 @@ _Table: TypeAlias = tuple[UInt8s, Int64s]
 
 
 def _table(texts: Iterable[str]) -> _Table:
-    """Return the texts joined into one byte array, and their start offsets plus the total size."""
+    """Join ``texts`` into one byte array; return that array and the offsets of the texts.
+
+    Text i lies between offsets i and i + 1.
+    """
     encoded = [text.encode() for text in texts]
     ends = np.cumsum([0, *map(len, encoded)], dtype=np.int64)
     return np.frombuffer(b"".join(encoded), np.uint8), ends
@@ -120,7 +130,10 @@ def _one_of(line: UInt8s, at: int, texts: UInt8s, ends: Int64s) -> int:
 
 @njit(cache=True)
 def _number(line: UInt8s, at: int) -> tuple[int, int]:
-    """Return an unsigned number and where it ends; the end is -1 if there is no number."""
+    """Parse the unsigned integer at ``line[at]``; return it and the index just past it.
+
+    The index is -1 if no valid integer starts there.
+    """
     value, begin = 0, at
     while 48 <= line[at] <= 57:
         value = value * 10 + (line[at] - 48)
@@ -132,7 +145,7 @@ def _number(line: UInt8s, at: int) -> tuple[int, int]:
 
 @njit(cache=True)
 def _string_end(line: UInt8s, at: int) -> int:
-    """Return where the string that begins at ``at`` ends; -1 if none begins there."""
+    """Return the index just past the JSON string at ``line[at]``, or -1 if none starts there."""
     if line[at] != 34:
         return -1
     at += 1
@@ -145,7 +158,7 @@ def _string_end(line: UInt8s, at: int) -> int:
 
 @njit(cache=True)
 def _scalar_end(line: UInt8s, at: int) -> int:
-    """Return where the scalar that begins at ``at`` ends; -1 if none begins there."""
+    """Return the index just past the JSON scalar at ``line[at]``, or -1 if none starts there."""
     first = line[at]
     if first == 34:
         return _string_end(line, at)
@@ -161,7 +174,7 @@ def _scalar_end(line: UInt8s, at: int) -> int:
 
 @njit(cache=True)
 def _value_end(line: UInt8s, at: int) -> int:
-    """Return where the scalar or array of scalars that begins at ``at`` ends; -1 if none does."""
+    """Return the index just past the JSON scalar or flat array at ``line[at]``, or -1 if none."""
     if line[at] != 91:
         return _scalar_end(line, at)
     at += 1
@@ -180,7 +193,7 @@ def _value_end(line: UInt8s, at: int) -> int:
 
 @njit(cache=True)
 def _slot(text: UInt8s, begin: int, end: int, slots: int) -> int:
-    """Return the place of a text in a hash table of ``slots`` places, by its FNV-1a hash.
+    """Return the index for ``text[begin:end]`` in a hash table of size ``slots``, by FNV-1a.
 
     The upper half of the hash is folded into the lower, because ``slots`` is a power of two.
     """
@@ -201,15 +214,15 @@ def intern_text(
     ends: Int64s,
     slots: Int32s,
 ) -> int:
-    """Return the number of the text ``line[begin:end]``; a text that is new gets a new number.
+    """Return the number that identifies the text ``line[begin:end]``, storing it if it is new.
 
     Args:
         line: Holds the text.
         begin: The offset of the text's first byte.
         end: The offset after its last byte.
         state: ``TEXTS`` and ``BYTES`` count the stored texts and bytes; both are updated.
-        kept: All texts in a row, with a comma after each.
-        ends: ``ends[i]`` is where text i begins, after the comma of the one before.
+        kept: All stored texts, concatenated, with a comma after each.
+        ends: ``ends[i]`` is the offset in ``kept`` at which text i begins.
         slots: A hash table with open addressing, its size a power of two; -1 marks a free place.
     """
     slot = _slot(line, begin, end, slots.size)
@@ -237,7 +250,7 @@ def intern_text(
 
 @njit(cache=True)
 def fill_slots(state: Int64s, kept: UInt8s, ends: Int64s, slots: Int32s) -> None:
-    """Enter all texts into an empty hash table, which replaces a smaller one."""
+    """Add all stored texts to the empty hash table ``slots``, which replaces a smaller one."""
     for number in range(state[TEXTS]):
         slot = _slot(kept, ends[number], ends[number + 1] - 1, slots.size)
         while slots[slot] >= 0:
@@ -275,8 +288,8 @@ def scan(
         slots: The hash table of the texts.
 
     Returns:
-        The offset at which it stopped, and why: 0 at ``end``, else ``STRANGE`` or ``UNLAWFUL`` at
-        the beginning of a line that was left unread.
+        (offset, status). The status is 0 if the scan reached ``end``. Otherwise it is ``STRANGE``
+        or ``UNLAWFUL``, and the offset is the start of the line that stopped the scan.
     """
     at = begin
     while at < end:
@@ -295,7 +308,7 @@ def scan(
 
 @njit(cache=True)
 def _event_head(lines: UInt8s, at: int) -> tuple[int, int, int, int]:
-    """Parse an event's time, operation and process; also return the end offset, -1 on failure."""
+    """Parse the start of an event; return (time, op, process, offset past them or -1 on error)."""
     time, at = _number(lines, at)
     if at < 0 or not _matches(lines, at, _OP):
         return 0, 0, 0, -1
