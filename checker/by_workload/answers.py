@@ -17,9 +17,10 @@ from hearsay.histories.values import same
 
 @dataclass(slots=True)
 class Tally:
-    """Counts the observations that a checker uses, and those that it leaves out, by reason.
+    """Counts the observations that a checker uses, and those left out for each reason.
 
-    ``what`` names the observations in the plural ("snapshots"). The reasons are plurals, too.
+    ``what`` names the observations in the plural ("snapshots"). Each reason in ``left_out`` is a
+    plural phrase too ("answers of nil").
     """
 
     what: str
@@ -73,9 +74,9 @@ Seen: TypeAlias = tuple[tuple[str, Value], ...]
 
 
 def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
-    """Yield each answered read with what it saw: single reads, and transactions that only read.
+    """Yield each answered read or read-only transaction, with the (key, value) pairs it saw.
 
-    Transactions that also write are counted as left out.
+    Transactions that both read and write are counted in ``tally`` as left out.
     """
     for op in history.ops:
         if not isinstance(op.outcome, Ok):
@@ -96,7 +97,7 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
 def by_key_of(seen: Seen, tally: Tally) -> dict[str, Value] | None:
     """Turn the (key, value) pairs ``seen`` into a dict; ``None`` if one key has two values.
 
-    Such a snapshot is counted as left out.
+    In that case, the snapshot is counted in ``tally`` as left out.
     """
     answers: dict[str, Value] = {}
     for key, value in seen:

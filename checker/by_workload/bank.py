@@ -27,8 +27,8 @@ _SOURCE = "Jepsen, bank"
 class BankChecker:
     """Check that every snapshot has one balance for each account, the same total, and no debts.
 
-    The accounts are those that some snapshot reads, or between which money was moved.  A snapshot
-    that does not read all of them is left out, as its sum says nothing.
+    A key is an account if any snapshot reads it or any acknowledged transfer involves it. A
+    snapshot that does not read all accounts is left out, as its sum says nothing.
 
     Attributes:
         total: The sum of all balances; ``None`` means the sum in the first snapshot.

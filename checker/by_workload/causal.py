@@ -1,9 +1,10 @@
 """Check causal consistency of registers (Bouajjani, Enea, Guerraoui & Hamza 2017).
 
 The causal order is the transitive closure of the order of each process and of the write-read
-dependencies.  If every value is written only once to its key, a history is causally consistent
-exactly if this order has no cycle, every value read was written, and no read returns a value (or
-none) that another write to its key had causally overwritten.
+dependencies. If every value is written only once to its key, a history is causally consistent
+exactly if this order has no cycle, every value read was written, and no read is stale. A read is
+stale if its causal past has a write to its key, yet it returns no value, or a value that causally
+precedes that write.
 """
 
 from __future__ import annotations
@@ -74,11 +75,11 @@ class _Order:
         process: The number of each operation's process.
         place: The position of each operation among those of its process, from 0.
         before: The previous operation of each operation's process, or ``_NOBODY``.
-        processes: The number of each process ID of the history, counted from 0.
+        processes: Maps each process ID of the history to a process number, counted from 0.
         latest: The last operation of each process.
-        writer: The write of each value to each key.
-        places: The places of the writes to each key by each process, ascending.
-        numbers: The operation at each place of each process.
+        writer: Maps (key, value) to the number of the operation that wrote it.
+        places: ``places[key][process]`` lists the ``place`` of each write, in ascending order.
+        numbers: Maps (process, place) to the number of the operation.
     """
 
     ops: list[Op] = field(default_factory=list)
@@ -124,7 +125,7 @@ class _Order:
         return number
 
     def seen_by(self, number: int) -> int:
-        """Return the number of the write whose value operation ``number`` read, or ``_NOBODY``."""
+        """Return the number of the write that operation ``number`` read from, or ``_NOBODY``."""
         op = self.ops[number]
         if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
             return _NOBODY
@@ -165,7 +166,10 @@ class _Order:
         return past, [number for number in range(count) if awaited[number]]
 
     def cycle(self, rest: list[int]) -> Anomaly:
-        """Return an anomaly for one causal cycle; ``rest`` has the operations on or after one."""
+        """Return an anomaly for one causal cycle.
+
+        ``rest`` has the numbers of all operations that lie on a cycle or causally follow one.
+        """
         left = frozenset(rest)
         walked = [rest[0]]
         while walked.count(walked[-1]) < 2:

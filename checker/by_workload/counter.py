@@ -1,4 +1,4 @@
-"""Check that every answer of a counter is a sum that it may have had (Jepsen, Maelstrom)."""
+"""Check that every value returned by a counter is a possible sum (Jepsen, Maelstrom)."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op
 
 _BITS_MAX: Final = 2**20
-"""The target below which ``_is_sum_of_some`` keeps the reachable sums in a bit mask."""
+"""``_is_sum_of_some`` uses a bitmask for target sums below this limit, and otherwise a set."""
 
 
 @dataclass(frozen=True, slots=True)
 class CounterChecker:
-    """Check that every answer of a counter is a sum that the counter may have had.
+    """Check that every value returned by a counter is a possible sum of its changes.
 
-    The sum must include all changes that ended before its call began. It may include changes that
-    were concurrent with the call or have an unknown outcome. In a Hearsay run, only the last of
-    each counter's final reads is checked, because earlier reads may be stale.
+    The sum must include all changes that ended before the answered call began. It may include
+    changes that were concurrent with the call or have an unknown outcome. In a Hearsay run, only
+    the last of each counter's final reads is checked, because earlier reads may be stale.
 
     Passing is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
     O(open changes * distinct sums).
@@ -71,10 +71,10 @@ def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
 
 @dataclass(slots=True)
 class _Answer:
-    """The answer ``value`` to ``op``.
+    """A counter ``value`` that ``op`` returned, with the changes that can explain it.
 
-    ``certain`` is the sum of the changes that it must include, ``open`` are those that it may
-    include.
+    ``certain`` is the sum of the changes that the value must include. ``open`` lists the changes
+    that it may or may not include.
     """
 
     op: Op
@@ -83,7 +83,7 @@ class _Answer:
     open: list[int] = field(default_factory=list)
 
     def is_possible(self, initial: int, sums_max: int) -> bool | None:
-        """Return whether the value is a possible sum; ``None`` if there are too many to tell."""
+        """Return whether ``value`` is a possible sum, or ``None`` if the search gives up."""
         if type(self.value) is not int:
             return False
         # Start with all negative changes included: leaving one out then adds its absolute value,
@@ -93,7 +93,7 @@ class _Answer:
 
 
 def _is_sum_of_some(rest: int, sizes: list[int], sums_max: int) -> bool | None:
-    """Return whether some of ``sizes`` add up to ``rest``; ``None`` if the search gives up.
+    """Return whether a subset of ``sizes`` adds up to ``rest``; ``None`` if the search gives up.
 
     It gives up when its set of reachable sums grows beyond ``sums_max``.
     """
@@ -130,7 +130,7 @@ def _binary_parts(count: int) -> Iterator[int]:
 
 
 def _answers(part: History) -> Iterator[_Answer]:
-    """Yield each answered sum, with the changes that it must include and those that it may.
+    """Yield an ``_Answer`` for each counter value that a read or an increment returned.
 
     An operation that ends exactly when another begins counts as concurrent with it.
     """
@@ -161,7 +161,7 @@ def _answers(part: History) -> Iterator[_Answer]:
 
 
 def _told(op: Op) -> Value:
-    """Return the sum that was answered, 0 for a read of nil; ``None`` if the answer has no sum."""
+    """Return the counter value that ``op`` returned (0 for a read of nil), or ``None`` if none."""
     if not isinstance(op.call, Read | Increment) or not isinstance(op.outcome, Ok):
         return None
     if not op.outcome.values:

@@ -1,8 +1,8 @@
 """Check that only one of several inserts that require an empty key succeeds (Adya's G2).
 
-Jepsen's test of this anomaly judges the inserts only.  This checker judges all transactions, as far
-as their reads show what was inserted.  A key consists of *cells*: the lists that a transaction
-reads before it inserts into one of them.
+Jepsen's test of this anomaly judges the inserts only. This checker judges all transactions, as far
+as their reads show what was inserted. Each key of the test is stored as several lists, called its
+*cells*. An inserting transaction reads all cells of a key, then appends to one of them.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ _SERIALIZABLE: Final = TransactionChecker("append", models=("serializable",))
 class _Key:
     """The results of the transactions that read the same cells.
 
-    ``winners`` found the cells empty and inserted.  ``losers`` counts the transactions that found
-    something, plus the inserts that failed.
+    ``winners`` are the transactions that found the cells empty and inserted. ``losers`` counts the
+    transactions that found a cell occupied, plus the inserts that failed.
     """
 
     winners: list[Op] = field(default_factory=list)

@@ -39,9 +39,9 @@ class _Message:
     Attributes:
         value: The value that was sent.
         attempts: The transactions that sent it and were not refused.
-        acknowledged: The first of them that was acknowledged.
+        acknowledged: The first of ``attempts`` that was acknowledged.
         refused: The first transaction that sent it and was refused.
-        places: Its offsets, each with the first transaction that saw it there.
+        places: Maps each offset of the message to the first transaction that saw it there.
         polled: The first transaction that polled it.
     """
 
@@ -84,7 +84,7 @@ class KafkaChecker:
 
 
 def _take(op: Op, logs: dict[str, _Log]) -> None:
-    """Record what the steps of a transaction sent and polled, log by log."""
+    """Record each send and poll of the transaction ``op`` in the entry of ``logs`` for its key."""
     assert isinstance(op.call, Txn)
     answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
     acts: dict[str, _Act] = {}
@@ -120,7 +120,7 @@ def _offset(told: object) -> int | None:
 class _Act:
     """The sends and polls of one transaction in one log.
 
-    ``start`` is the offset requested by the first of its polls that returned messages.
+    ``start`` is the offset requested by the first poll that returned any messages.
     """
 
     op: Op
@@ -131,7 +131,10 @@ class _Act:
 
 @dataclass(slots=True)
 class _Log:
-    """One log; ``at`` has the messages at each offset, with the transaction that saw them first."""
+    """The messages of one log, and the transactions that used it.
+
+    ``at[offset]`` maps each message seen at that offset to the first transaction to see it there.
+    """
 
     key: str
     messages: dict[Hashable, _Message] = field(default_factory=dict)
@@ -171,7 +174,7 @@ class _Log:
     def flows(self, *, atomic: bool) -> Iterator[Flow]:
         """Yield dependencies: the sender of a message must come before all who polled it.
 
-        If ``atomic``, the senders also come in the order of their messages.
+        If ``atomic`` is true, senders must also come in the order of their messages' offsets.
         """
         for act in self.acts:
             for name in dict.fromkeys(polled.name for polled in act.polls):
@@ -188,7 +191,7 @@ class _Log:
                 yield from self._flow("ww", self._sender(before), sender, what)
 
     def _sender(self, name: Hashable) -> Op | None:
-        """Return the transaction that sent the message; ``None`` unless exactly one may have."""
+        """Return the only transaction that may have sent message ``name``; else ``None``."""
         attempts = self.messages[name].attempts
         return attempts[0] if len(attempts) == 1 else None
 
@@ -255,7 +258,7 @@ class _Log:
                     yield self._anomaly("lost-write", ops, text)
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
-        """Report sends of ``act`` whose offset is not above that of the process's previous send.
+        """Report sends in ``act`` whose offset is not above the same process's previous one.
 
         ``last`` has the offset and operation of each process's previous send, and is updated.
         """
@@ -276,7 +279,7 @@ class _Log:
             last[process] = offset, act.op
 
     def _polls(self, act: _Act, known: list[int], last: dict[ProcessId, Op]) -> Iterator[Anomaly]:
-        """Report polls of ``act`` that go back, skip messages, or see what ``act`` itself sends.
+        """Report polls in ``act`` that go backwards, skip messages, or see its own sends.
 
         ``known`` has all offsets known to hold a message, sorted.  ``last`` has the previous poll
         of each process, and is updated.

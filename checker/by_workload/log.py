@@ -1,8 +1,8 @@
 """Check a log that only grows at its end: all reads show parts of one sequence.
 
-That sequence respects real time.  Each operation appends a batch of entries.  A read returns the
-number of discarded entries, followed by the remaining entries.  It may be stale, but must agree
-with all other reads where they overlap.  Entries are told apart by their content; entries without
+That sequence respects real time. Each operation appends a batch of entries. A read returns the
+number of discarded entries, followed by the remaining entries. A read may be stale, but must agree
+with all other reads where they overlap. Entries are told apart by their content; entries without
 content (None) can only be counted.
 """
 
@@ -31,10 +31,9 @@ EMPTY: Final = identity(None)
 class LogChecker:
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
-    Order: an entry that was acknowledged before another was sent comes before it.  Loss: an entry
-    is missing, although one that was sent after its acknowledgement is there.  If acknowledged
-    entries were not seen, and nothing after them either, the verdict is inconclusive: the history
-    does not read its log to the end.
+    An entry that was acknowledged before another was sent must come first in the log. It is lost if
+    it is missing while the later entry is present. If neither an acknowledged entry nor any later
+    one was seen, the verdict is inconclusive, because the log was not read to its end.
 
     Logs whose entries are sent and polled with offsets go to ``KafkaChecker``, which then also
     checks that every transaction is atomic.
@@ -78,8 +77,8 @@ def _tells_offsets(op: Op) -> bool:
 class _Log:
     """One log, as its reads show it.
 
-    ``at`` has the entry at each place and the first read that saw it, ``places`` the place of each
-    entry, and ``empty`` the places of entries without content.
+    ``at`` maps each position to its entry and the first read that saw it. ``places`` maps each
+    entry to its position. ``empty`` has the positions of the entries without content.
     """
 
     key: str
@@ -168,7 +167,7 @@ class _Log:
         return end
 
     def lost_or_late(self) -> tuple[list[Anomaly], int]:
-        """Return the anomalies of lost and reordered batches, and the number of undecided ones.
+        """Return anomalies for lost or reordered batches, and a count of undecided batches.
 
         A batch is undecided if it was acknowledged and never read, but is not proven to be lost.
         """
@@ -209,7 +208,7 @@ class _Log:
         return found, len(missing) + len(unseen)
 
     def lost_empty(self) -> Iterator[Anomaly]:
-        """Report a lost entry without content, found by counting those that must be in the log."""
+        """Report a loss if reads show fewer entries without content than the log must have."""
         end = self._end
         read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]
         due = [

@@ -33,7 +33,7 @@ class Flow:
 
 
 def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
-    """Yield one short cycle for each group of transactions that depend on each other.
+    """Yield an anomaly with a short cycle for each group of mutually dependent transactions.
 
     If a group has cycles of write-write dependencies alone (G0), only these are reported.
     """

@@ -25,9 +25,8 @@ _NIL = float("-inf")
 class MonotonicChecker:
     """Check that the numbers that clients see never decrease.  Nil is less than a positive number.
 
-    1. No process sees a smaller value of a key, in a read or in the answer of an increment, than it
-       had seen before.  It sees no less than any process had seen in a call that ended before this
-       one began.
+    1. A read or an increment never returns a smaller value of a key than the same process saw
+       before, or than any process saw in a call that ended before this call began.
     2. Reads of several keys can be put in one order in which no key shrinks.
 
     Cost: O(n log n).
@@ -50,7 +49,11 @@ class MonotonicChecker:
 def _seen(
     history: History, tally: Tally
 ) -> tuple[dict[str, list[tuple[Op, _Number]]], list[tuple[Op, dict[str, _Number]]]]:
-    """Return the numbers seen for each key, and the numbers of each read of several keys."""
+    """Return the numeric answers in ``history``, arranged in two ways.
+
+    The first result maps each key to (operation, number) pairs. The second lists each operation
+    that saw numbers for several keys, with its number for each key.
+    """
     counted_down = {
         op.call.key for op in history.ops if isinstance(op.call, Increment) and op.call.by < 0
     }

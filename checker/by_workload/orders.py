@@ -20,7 +20,7 @@ from hearsay.histories.values import identity, same
 
 @dataclass(frozen=True, slots=True)
 class LongForkChecker:
-    """Check that, of any two snapshots of the same keys, one shows all writes that the other shows.
+    """Check that, for any two snapshots of the same keys, one includes all writes of the other.
 
     Each key must be written only once.  Two snapshots that each show a write that the other lacks
     are a long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid
@@ -58,7 +58,7 @@ class LongForkChecker:
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
     """Return a long-fork anomaly if two snapshots each saw a write that the other missed.
 
-    Sorted by size, each snapshot must contain the one before it; then all form a chain.
+    It is enough to sort the snapshots by size and check that each contains the previous one.
     """
     for (fewer, one), (more, other) in pairwise(sorted(group, key=lambda each: len(each[0]))):
         if fewer.keys() <= more.keys():
@@ -90,8 +90,8 @@ def _changed(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | No
 class SequentialChecker:
     """Check that a read that finds one key also finds all keys written before it.
 
-    Keys are written in one order, and transactions read them in the opposite one, the last written
-    first (Jepsen's test of sequential consistency between keys).
+    Keys are written one after another, and each transaction reads them in reverse order (Jepsen's
+    test of sequential consistency between keys).
     """
 
     name: str = "sequential"
@@ -152,7 +152,7 @@ _Name: TypeAlias = tuple[str, Hashable]
 
 
 class _Writes:
-    """The writes that may have been executed; ``of`` has them by key and value."""
+    """The writes that did not fail; ``of`` maps each (key, value) pair to its write."""
 
     def __init__(self, history: History) -> None:
         self.of: dict[_Name, Op] = {}
@@ -166,9 +166,10 @@ class _Writes:
     def missed(self, latest: Op, seen: set[_Name], asked: KeysRead) -> Op | None:
         """Return a write that ended before ``latest`` began, but that a read missed, if any.
 
-        The read asked for the keys in ``asked`` and saw ``seen``; ``latest`` is the last invoked of
-        the writes that it saw.  If keys hold a single value, a read that saw any value of a key has
-        missed none of its writes.
+        ``asked`` has the keys that the read asked for, and ``seen`` the (key, value) pairs that it
+        returned. ``latest`` is the last-invoked write among those it saw. Unless
+        ``asked.all_values`` is true, a write counts as missed only if the read saw no value at all
+        for its key.
         """
         keys_seen = {key for key, _ in seen}
         for key in asked.keys:

@@ -41,7 +41,8 @@ _BROKEN = {
 class _Session:
     """The values that one process has read from a key and appended to it.
 
-    ``read`` is its longest read, with the elements seen; ``appended`` are its acknowledged appends.
+    ``read`` is the process's longest read so far, with the elements that it returned. ``appended``
+    lists the process's acknowledged appends.
     """
 
     read: tuple[Op, tuple[Hashable, ...]] | None = None
@@ -120,8 +121,8 @@ def _broken_by_reads(
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
     """Yield (kind, evidence) for each violation of monotonic reads or read-your-writes.
 
-    This also collects the session of each process, the answered reads and all appends of ``part``
-    in the other three arguments, which start empty.
+    The caller passes ``sessions``, ``reads`` and ``appends`` empty. They are filled with the
+    session of each process, the answered reads, and the appends that did not fail.
     """
     for op in part.ops:
         session = sessions.setdefault(op.process, _Session())
@@ -187,7 +188,7 @@ def _not_appended_once(
 def _distinct(
     reads: Sequence[tuple[Op, tuple[Hashable, ...]]],
 ) -> Iterator[tuple[Op, tuple[Hashable, ...]]]:
-    """Yield the longest read and all reads that are not its prefixes, as prefixes add nothing."""
+    """Yield the longest read and every read that is not a prefix of it; prefixes add nothing."""
     if not reads:
         return
     longest = max(reads, key=lambda read: len(read[1]))

@@ -42,9 +42,8 @@ class _Element:
 class SetChecker:
     """Check that each set's last read has all acknowledged elements, and none that nobody added.
 
-    The last read is the one that was answered last.  No other is looked at.  Only what was added
-    before that read began can be lost.  A Hearsay run proves nothing about a set that its final
-    reads did not cover.
+    Only the read that completed last is checked. An element counts as lost only if it was added
+    before that read began. In a Hearsay run, a set without a final read is left out.
     """
 
     name: str = "set"
@@ -92,13 +91,14 @@ class SetChecker:
 class SetFullChecker:
     """Check that every read has the elements that were known to be in the set when it began.
 
-    An element that is missing from such a read is lost if the last reads lack it, too.  It is stale
-    if a later read has it again, or if a Hearsay run has no final read of its set.  If such a
-    run ends while some nodes show the element and others do not, the verdict is inconclusive.
+    An element that such a read misses is *lost* if the last reads miss it too. It is *stale* if a
+    later read returns it again, or if a Hearsay run has no final read of the set. If the final
+    reads of a Hearsay run show the element on some nodes but not on others, the verdict is
+    inconclusive.
 
     Attributes:
-        linearizable: True if stale elements are violations. If they are not, or if there is a worse
-            violation, they are only counted.
+        linearizable: True if stale elements are violations. If false, or if a worse violation is
+            found, stale elements are only counted.
     """
 
     linearizable: bool = False
@@ -156,7 +156,7 @@ def _members(op: Op) -> tuple[Value, ...] | None:
 def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:
     """Return the elements that may have been added.
 
-    Elements that may also have been removed are marked: no read can show that they were lost.
+    An element that may also have been removed gets ``is_removed``, and never counts as lost.
     """
     elements: dict[Hashable, _Element] = {}
     removed: dict[Hashable, None] = {}

@@ -22,7 +22,11 @@ from hearsay.histories.values import identity
 
 @dataclass(slots=True)
 class _Element:
-    """One element: who tried to put it in, how many certainly did, and who took it out."""
+    """One element of a queue, with its enqueues and dequeues.
+
+    ``attempted`` lists the enqueues that did not fail, ``certain`` counts the acknowledged ones,
+    and ``taken`` lists the dequeues that returned the element.
+    """
 
     value: Value
     attempted: list[Op] = field(default_factory=list)

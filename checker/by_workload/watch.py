@@ -32,8 +32,10 @@ _SOURCE: Final = "etcd API guarantees, watch"
 _REVISION: Final = itemgetter(0)
 
 _Place: TypeAlias = tuple[int, Hashable]
-"""A revision and the identity of an event at that revision.  An event has only one revision, unless
-there is an error or it was written several times."""
+"""A pair (revision, identity of an event at that revision).
+
+In a correct system, an event has several revisions only if it was written several times.
+"""
 
 
 @dataclass(slots=True)
@@ -44,7 +46,7 @@ class _Event:
         value: The value that was written.
         writes: The transactions that wrote it and were not refused.
         refused: The first transaction that wrote it and was refused.
-        revisions: Its revisions, each with the first write or watch that returned that revision.
+        revisions: Maps each revision of the event to the first write or watch that returned it.
         seen: The earliest to complete among the watches that saw it.
     """
 
@@ -151,7 +153,7 @@ class _Log:
                 yield from self._gap(watch, known, ends)
 
     def _origins(self) -> Iterator[Anomaly]:
-        """Report events that a watch saw, but that were refused, never written or written later."""
+        """Report events seen by a watch whose write failed, never happened, or began too late."""
         for event in self.events.values():
             if event.seen is None:
                 continue
@@ -190,12 +192,12 @@ class _Log:
                 first = write, told
 
     def _writer(self, name: Hashable) -> Op | None:
-        """Return the transaction that wrote the event; ``None`` unless exactly one may have."""
+        """Return the only transaction that may have written event ``name``; else ``None``."""
         writes = self.events[name].writes
         return writes[0] if len(writes) == 1 else None
 
     def _ends(self, known: list[_Place]) -> dict[int, int]:
-        """Return the last revision of each transaction, by the index of its operation."""
+        """Map the operation index of each writing transaction to the last revision it wrote."""
         writers = ((self._writer(name), revision) for revision, name in known)
         return {write.index: revision for write, revision in writers if write is not None}
 
@@ -221,7 +223,7 @@ class _Log:
     ) -> Iterator[Anomaly]:
         """Report the first event that ``watch`` skipped, if any.
 
-        ``known`` has all events, sorted by revision; ``ends`` the last revision of each writer.
+        ``known`` has all events, sorted by revision. ``ends`` is the result of ``_ends``.
         """
         seen = set(watch.seen)
         last, name = max(watch.seen, key=_REVISION)
@@ -237,7 +239,7 @@ class _Log:
                 return
 
     def _missed(self, watch: _Watch, place: _Place, where: str) -> Anomaly:
-        """Return the anomaly that ``watch`` skipped the event at ``place``."""
+        """Return an anomaly saying that ``watch`` skipped the event at ``place``."""
         revision, name = place
         event, writer = self.events[name], self._writer(name)
         said = (

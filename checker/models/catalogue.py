@@ -70,8 +70,8 @@ MODELS: Final[Mapping[str, Callable[[Scalar], Model[Any]]]] = MappingProxyType(
 )
 """The factory of each model, by its name.
 
-A factory takes the initial value (for a semaphore, its permits) or None.  It raises ValueError if
-the model cannot start with that.
+A factory takes the initial value (for a semaphore, the number of permits) or None. It raises
+ValueError if the model does not accept that value.
 """
 
 

@@ -55,7 +55,7 @@ class Counter:
 
 
 def _told(call: Call, outcome: Ok, otherwise: int | None) -> Value:
-    """Return the sum answered, or ``otherwise`` if the answer does not contain one."""
+    """Return the counter value in ``outcome``, or ``otherwise`` if ``outcome`` has no values."""
     if not outcome.values:
         return otherwise
     told = outcome.values[0]

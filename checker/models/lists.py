@@ -13,7 +13,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 ListState: TypeAlias = tuple[Hashable, ...]
-"""The identities of the elements, oldest first."""
+"""The elements as hashable keys (see ``identity``), oldest first."""
 
 
 class AppendList:

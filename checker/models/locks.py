@@ -27,7 +27,7 @@ class OwnedMutex:
     """A lock that one owner holds at a time, and that only its owner releases.
 
     1. An acquisition needs the lock to be free.
-    2. A release needs its owner to hold the lock.
+    2. A release needs the releasing owner to hold the lock.
     """
 
     name = "owned-mutex"
@@ -53,7 +53,7 @@ class OwnedMutex:
         return "free" if state == FREE else f"held by {describe_identity(state[0])}"
 
     def _holding(self, call: Call) -> LockState:
-        """Return the state while the owner of the call holds the lock."""
+        """Return the state in which the lock is held by the owner named in ``call``."""
         return (identity(_owner(self.name, call)),)
 
 
@@ -134,10 +134,10 @@ class FencedMutex:
 
 
 class Semaphore:
-    """A number of permits, of which owners hold some.
+    """A semaphore with a fixed number of permits, which owners acquire and release.
 
-    1. An acquisition needs as many free permits as it takes.
-    2. A release needs its owner to hold as many permits as it gives back.
+    1. An acquisition succeeds only if enough permits are free.
+    2. An owner can release only permits that it holds.
     """
 
     name = "semaphore"

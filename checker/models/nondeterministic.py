@@ -11,7 +11,7 @@ from hearsay.histories.call import Call, Ok
 
 @dataclass(frozen=True, slots=True)
 class Choice(Generic[State]):
-    """Several states, any of which an operation may have left.  There is at least one."""
+    """A non-empty set of states, any one of which may be the result of an operation."""
 
     states: frozenset[State]
 
@@ -19,10 +19,10 @@ class Choice(Generic[State]):
 class Specification(Protocol[State]):
     """The minimal interface of a user's own model: an ``initial`` state and a ``step`` function.
 
-    ``step`` returns the state afterwards, a ``Choice`` of states, or why the answer cannot be
-    given; ``outcome`` is None for an indeterminate call.  A specification may also have
-    ``name``, ``describe`` and ``observes_only``, as a ``Model`` does.  An object that has all three
-    is a ``Model``, whose ``step`` must not return a ``Choice``.
+    ``step`` returns the state afterwards, a ``Choice`` of states, or an ``Inconsistent`` that says
+    why the answer is impossible; ``outcome`` is None for an indeterminate call. A specification may
+    also have ``name``, ``describe`` and ``observes_only``, as a ``Model`` does. An object that has
+    all three is a ``Model``, whose ``step`` must not return a ``Choice``.
     """
 
     @property
@@ -43,9 +43,9 @@ def as_model(model: Model[State] | Specification[State]) -> Model[Any]:
 class Possibilities(Generic[State]):
     """A specification turned into a deterministic model, whose states are sets of states.
 
-    An order of operations is legal exactly when some choice of states along it is, that is, when
-    the set of possible states is never empty (the subset construction of Rabin & Scott
-    1959).
+    The state of this model is the set of all states that the specification could be in. An order of
+    operations is legal exactly if that set never becomes empty (the subset construction of Rabin &
+    Scott 1959).
     """
 
     def __init__(self, specification: Specification[State]) -> None:

@@ -17,13 +17,13 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 QueueState: TypeAlias = tuple[Hashable, ...]
-"""The identities of the elements, the next one to come out first."""
+"""The elements as hashable keys (see ``identity``), in the order in which they will come out."""
 
 _ANY: Final = "any"
 
 
 class _Container:
-    """The part of a model that does not depend on the order in which elements come out."""
+    """The base class of the queue models, with the methods that do not depend on element order."""
 
     name: str
 
@@ -38,9 +38,9 @@ class _Container:
                 raise ForeignCall(self.name, call)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Name the element that the call adds or removes.
+        """Return a tag for the element that the call adds ("in") or removes ("out").
 
-        A dequeue whose answer nobody saw may have taken any element.
+        An indeterminate dequeue may have taken any element, so its tag is ``_ANY``.
         """
         match call:
             case Enqueue(element=element):
@@ -138,7 +138,10 @@ class UnorderedQueue(_Container):
 
 
 def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
-    """Return why a dequeue cannot have had such an answer, or None if it can."""
+    """Return why a dequeue cannot have returned ``outcome``, or None if it can have.
+
+    ``first`` holds the next element to come out, or nothing if the queue is empty.
+    """
     if outcome is None or tuple(identity(value) for value in outcome.values) == first:
         return None
     took = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""

@@ -12,7 +12,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity, same
 
 RegisterState: TypeAlias = tuple[type, Scalar]
-"""The value held, with its type: a register of 1 does not hold True."""
+"""The pair (type, value) that the register holds; the type distinguishes 1 from True."""
 
 
 class CasRegister:
@@ -50,7 +50,7 @@ class CasRegister:
                 raise ForeignCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        """Return whether the call is a read, or a compare-and-set that found another value."""
+        """Return whether the call is a read, or a compare-and-set that changes nothing."""
         match call:
             case Read():
                 return True

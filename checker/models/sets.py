@@ -13,13 +13,14 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 SetState: TypeAlias = frozenset[Hashable]
-"""The identities of the elements."""
+"""The elements as hashable keys (see ``identity``)."""
 
 
 class SetModel:
     """A set whose elements are added, removed and looked for, one at a time or all at once.
 
-    1. A removal returns whether the element was there.  Afterwards it is not.
+    1. A removal returns whether the element was there. Either way, the element is absent
+       afterwards.
     2. A read returns all elements, each once, in any order.
     """
 

@@ -12,11 +12,11 @@ from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.values import identity
 
 StoreState: TypeAlias = tuple[tuple[str, Hashable], ...]
-"""Keys with the identities of their values, in the order of the keys.  Absent keys are left out."""
+"""Pairs of a key and the ``identity`` of its value, sorted by key.  Absent keys are left out."""
 
 
 class KeyValueStore:
-    """Keys that hold a value or a list each, on which transactions act one after the other.
+    """A store that executes transactions one at a time; each key holds a value or a list.
 
     A transaction sees its own writes.  Linearizability with whole transactions as operations is
     strict serializability (Herlihy & Wing 1990).
@@ -114,7 +114,7 @@ def _is_list(value: Hashable) -> bool:
 
 
 def describe_identity(value: Hashable) -> str:
-    """Return the value that has this ``identity``, as text."""
+    """Describe as text the original value behind ``value``, a result of ``identity``."""
     assert isinstance(value, tuple), "identities are tuples"
     if _is_list(value):
         return "[" + ", ".join(describe_identity(part) for part in value) + "]"

@@ -12,15 +12,15 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 VersionedState: TypeAlias = tuple[Hashable, int]
-"""The identity of the value, and its version, which is 0 while there is no value."""
+"""The pair (``identity`` of the value, version); the version is 0 before the first put."""
 
 
 class VersionedRegister:
     """One key of the key-value service of MIT's course 6.5840.
 
-    1. A put takes effect exactly if it names the current version, which then grows by one.  It
-       returns whether it took effect.  After an empty answer nobody knows whether it did, but it
-       will not do so later.
+    1. A put takes effect exactly if it names the current version, which then grows by one. It
+       returns whether it took effect. An empty answer means that the put may or may not have taken
+       effect, but cannot do so later.
     2. A read returns the value and its version, or None where there is no value yet.
     """
 

@@ -99,11 +99,12 @@ class Finding:
 
     Attributes:
         kind: A key of ``hearsay.checker.consistency_models.RULES_OUT``.
-        txns: The rows that show it.
+        txns: The rows of the transactions that show the anomaly.
         sentence: The explanation, in one sentence.
-        headline: A summary for readers who do not know yet which transaction is T1.
+        headline: A summary that names processes instead of using the labels T1, T2 and so on.
         details: Further lines.
-        steps: The cycle, if it is one; the last details then say why each step holds.
+        steps: The edges of the cycle, if the anomaly is a cycle. ``details`` then ends with one
+            line of explanation for each edge.
         alternatives: If two writes fit in neither order, the cycle that each order would create.
     """
 
@@ -116,10 +117,10 @@ class Finding:
     headline: str = ""
 
     def anomaly(self, inferred: Inferred, kinds: Sequence[str], models: Iterable[str]) -> Anomaly:
-        """Return the anomaly, with operations as evidence; its last line says what it breaks.
+        """Convert this finding to an ``Anomaly``, whose last detail names the violated models.
 
-        ``kinds`` has the names of all anomalies that the same evidence shows, and ``models`` are
-        those that were asked for.
+        ``kinds`` has the names of all anomalies that the same evidence shows, and ``models`` has
+        the consistency models that the user asked for.
         """
         weakest = weakest_of({model for kind in kinds for model in RULES_OUT[kind]})
         hit = [m for m in models if m not in weakest and not implied_by(m).isdisjoint(weakest)]
@@ -207,7 +208,7 @@ def _headline(cycle: Cycle, words: Words) -> str:
 def vanishing(
     inferred: Inferred, words: Words, rows: Iterable[int], known: Iterable[Finding], *, lists: bool
 ) -> Iterator[Finding]:
-    """Yield a finding for each reader that saw a write of a transaction, and later missed one.
+    """Yield a finding for each transaction that saw one write of another, then missed one.
 
     ``rows`` are the transactions on cycles. If ``known`` has a matching fractured read, its
     evidence is reused.
@@ -249,7 +250,7 @@ def vanishing(
 
 
 def _writer(inferred: Inferred, version: int) -> int:
-    """Return the transaction that wrote ``version``, or -1 unless there is exactly one."""
+    """Return the row of the only writer of ``version``, or -1 if it has none or several."""
     writes = inferred.writes
     if version < 0 or writes.repeated[version] or writes.writer[version] < 0:
         return -1
@@ -275,7 +276,7 @@ def _misses(inferred: Inferred, words: Words, m: int, writer: int, lists: bool) 
 
 
 def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:
-    """Yield the anomalies that single reads, keys and pairs of transactions show."""
+    """Yield the findings that need no cycle search, such as aborted reads and lost updates."""
     reads = _Reads(inferred, words)
     yield from reads.of_bit(GARBAGE, reads.garbage)
     yield from reads.of_bit(ABORTED, reads.aborted)
@@ -296,7 +297,7 @@ def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:
 
 
 class _Reads:
-    """Describes findings about single reads; each method explains one for micro-operation ``m``."""
+    """Builds findings about single reads; ``m`` is always the index of a micro-operation."""
 
     def __init__(self, inferred: Inferred, words: Words) -> None:
         self._inferred = inferred
@@ -304,7 +305,7 @@ class _Reads:
         self._words = words
 
     def of_bit(self, bit: int, describe: Callable[[int], Finding]) -> Iterator[Finding]:
-        """Yield findings about the first few reads whose ``problem`` has this bit."""
+        """Yield ``describe(m)`` for the first few ``m`` with ``bit`` set in ``problem[m]``."""
         found = np.flatnonzero(self._inferred.problem & bit)
         for m in found[:EXAMPLES_MAX]:
             yield describe(int(m))
@@ -419,7 +420,7 @@ class _Reads:
         )
 
     def duplicates(self) -> Iterator[Finding]:
-        """Yield reads that show an element twice; only keys marked ``unordered`` can have any."""
+        """Yield findings for reads with a duplicate element; only ``unordered`` keys have any."""
         inferred, columns = self._inferred, self._columns
         if not inferred.unordered.any():
             return

@@ -56,30 +56,33 @@ from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
-"""Above this many transactions, an order is searched only for the requested models."""
+"""Above this many transactions, only the requested models get a search for a valid order."""
 
 _STEPS_MAX: Final = 200_000
 _TRIES_MIN: Final = 64
 _TRIES_MAX: Final = 1_000
 """A history with repeated values is judged once for each guess of which writes its reads saw.
-All tries together cover about ``_STEPS_MAX`` micro-operations, but the limit on their number is
-always between ``_TRIES_MIN`` and ``_TRIES_MAX``."""
+
+The number of guesses is limited to ``_STEPS_MAX`` divided by the number of micro-operations,
+clamped to the range from ``_TRIES_MIN`` to ``_TRIES_MAX``.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
-    """Everything that is known of a history, whatever model was asked for.
+    """All results of analysing a history, including those about models that were not requested.
 
     Attributes:
         inferred: The dependencies between its transactions.
-        words: Describes its transactions.
+        words: The helper that describes its transactions in text.
         findings: The anomalies, with a few examples of each kind.
-        kinds: The names of these anomalies, and of those for which no example was worked out.
-        ruled_out: The models that do not allow them, weakest first.
+        kinds: The names of all anomalies found, even those without an example in ``findings``.
+        ruled_out: The models that forbid any of these anomalies, weakest first.
         strongest: The strongest models still possible.
         undecided: Kinds of anomalies whose search was given up.
         answers: Maps each model to whether the transactions can be ordered as it demands. It covers
-            the models that were asked for, and others too if a small history breaks any model.
+            the requested models (all models, if a small history breaks any), except those that a
+            cycle or a simpler anomaly already rules out.
         ambiguous: The reason why the dependencies are incomplete, in words; empty if they are
             complete.
     """
@@ -113,7 +116,7 @@ def check(
         history: Transactions, or single reads, writes and appends.
         workload: A key of ``WORKLOADS``.
         models: Names of ``hearsay.checker.consistency_models``, or aliases.
-        budget: Only its deadline counts; a search that was given up is Inconclusive.
+        budget: Only its deadline is used; if a search times out, the verdict is Inconclusive.
         assumed: The consistency that each register by itself may be assumed to have: sequential or
             linearizable.
 
@@ -203,7 +206,7 @@ def _judged(
 ) -> Judgement:
     """Judge a history once, without guessing which write a read of a repeated value saw.
 
-    If ``explains`` is false, the findings say only which of ``models`` are ruled out.
+    If ``explains`` is false, only decide which of ``models`` are ruled out, without explaining why.
     """
 
     def infer(some: TxnColumns) -> Inferred:
@@ -265,7 +268,10 @@ def _judged(
 
 
 def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tuple[str, ...]:
-    """Name the anomalies of ``findings``, plus one for each other model that no order satisfies."""
+    """Return the anomaly names of ``findings``, plus names for failed searches for an order.
+
+    A model whose answer is ``NO_ORDER`` adds a name unless earlier names already rule it out.
+    """
     kinds = list(dict.fromkeys(finding.kind for finding in findings))
     for model, demand in DEMANDS.items():
         if answers.get(model) is Solution.NO_ORDER and model not in ruled_out_by(kinds):
@@ -276,10 +282,9 @@ def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tupl
 def _weakest_without_order(
     orders: Orders, models: Iterable[str], broken: Iterable[str]
 ) -> Iterator[str]:
-    """Yield the weakest models to report as violated because the order they demand does not exist.
+    """Yield, for each of ``models`` without a valid order, the weakest implied model without one.
 
-    Each is implied by one of ``models``. Skip those of ``models`` that imply a model which is in
-    ``broken`` or was already yielded.
+    A model is skipped if it implies one that is in ``broken`` or was already yielded.
     """
     found = set(broken)
     for model in models:
@@ -295,7 +300,7 @@ def _weakest_without_order(
 
 
 def verdict_of(judgement: Judgement, models: Sequence[str]) -> Verdict:
-    """Turn a judgement into the verdict about these models (full names)."""
+    """Turn a judgement into a verdict about ``models``, which must be full names, not aliases."""
     summary = _summary(judgement)
     broken = frozenset(judgement.ruled_out)
     if broken.isdisjoint(models):

@@ -42,7 +42,7 @@ WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
         "rw-register": HistoryKind(lists=False, closed=False),
     }
 )
-"""The kinds by name; "rw-register" is judged as Elle does it."""
+"""The kind of history for each workload name; "rw-register" is judged as in Elle."""
 
 DEFAULT_MODELS: Final = ("strict-serializable",)
 

@@ -47,7 +47,7 @@ class _Box:
         self.x = self.y = 0.0
 
     def edge_towards(self, x: float, y: float) -> tuple[float, float]:
-        """Return where the line from the middle of the box to a point leaves the box."""
+        """Return the point where the line from the box's centre to (x, y) crosses its border."""
         dx, dy = x - self.x, y - self.y
         stretch = max(abs(dx) / (self.width / 2), abs(dy) / (self.height / 2))
         return (self.x + dx / stretch, self.y + dy / stretch) if stretch else (self.x, self.y)
@@ -66,7 +66,7 @@ class _Box:
 
 
 def draw(finding: Finding, words: Words) -> Iterator[str]:
-    """Yield an SVG document for each cycle of a finding; the same finding gives the same text.
+    """Yield an SVG document for each cycle of ``finding``; the output is deterministic.
 
     A finding has two cycles if it shows that both orders of two writes are impossible.
     """
@@ -98,7 +98,7 @@ def picture(
         texts: The steps of each transaction, separated by "; ".
         names: The name of each transaction.
         title: The title of the picture.
-        style: CSS rules for its elements; if empty, those of the page around it apply.
+        style: CSS rules for the picture; if empty, the rules of the enclosing page apply.
     """
     boxes = {edge.src: _Box(names[edge.src], texts[edge.src]) for edge in edges}
     _place(boxes, edges)
@@ -118,8 +118,8 @@ def picture(
 def _place(boxes: Mapping[int, _Box], edges: Sequence[Edge]) -> None:
     """Place the boxes on an ellipse in the order of the cycle, wide enough that no two touch.
 
-    Points that are 1 apart differ by at least 1 / sqrt(2) in x or in y, so the layout is stretched
-    by sqrt(2). Two boxes lie side by side and do not need that factor.
+    Two points at distance 1 may differ by only 1 / sqrt(2) in both x and y, so the layout is
+    stretched by sqrt(2). A cycle of only two boxes is laid out side by side and needs no stretch.
     """
     import networkx as nx  # noqa: PLC0415  It takes long to import, and few runs have a cycle.
 
@@ -138,7 +138,7 @@ def _place(boxes: Mapping[int, _Box], edges: Sequence[Edge]) -> None:
 
 
 def _arrow(edge: Edge, boxes: Mapping[int, _Box]) -> str:
-    """Draw the arrow of a dependency, a little aside so that opposite arrows do not overlap."""
+    """Draw the arrow of a dependency, shifted sideways so that opposite arrows do not overlap."""
     one, other = boxes[edge.src], boxes[edge.dst]
     length = math.hypot(other.x - one.x, other.y - one.y) or 1.0
     aside_x, aside_y = (one.y - other.y) / length * 10, (other.x - one.x) / length * 10

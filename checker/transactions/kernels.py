@@ -62,10 +62,11 @@ def index_writes(
     repeated: Array,
     stamp: Array,
 ) -> None:
-    """Find out who wrote each version, and which writes are a transaction's last to a key.
+    """Find the writer of each version, and each transaction's last write to each key.
 
     The results go into ``writer`` and ``final``. If a version was written more than once, prefer a
-    write that did not fail. If there are several such writes, mark the version in ``repeated``.
+    write that did not fail. If several of its writes did not fail, mark the version in
+    ``repeated``.
     """
     for t in range(len(offset) - 1):
         # Go backward, so that the first write seen of each key is the transaction's last.
@@ -98,7 +99,7 @@ def lost_updates(
     other: Array,
     slots: Array,
 ) -> int:
-    """Find pairs of transactions that read one version and both replaced it.
+    """Find pairs of transactions that read the same version of a key and then both wrote the key.
 
     Store the pairs in ``one`` and ``other``, and what they read in ``slots``. Return the number of
     pairs, including those that do not fit into the arrays.
@@ -147,14 +148,15 @@ def build_fans(
     kind: Array,
     edge_key: Array,
 ) -> tuple[int, int]:
-    """Add auxiliary nodes that lead to the targets of each slot that has several.
+    """Add auxiliary nodes that fan out to a slot's targets, for each slot with several targets.
 
     A *slot* is a group of transactions in which every source precedes every target (see ``Fans``).
-    A source may be one of the targets, and must not reach itself. So there are two rows of nodes:
-    the j-th of the first row (at even places from ``node_base``) leads to target j and all after
-    it, the j-th of the second row (at odd places) to target j and all before it. Example: the
-    targets are A, B and C. If B is also a source, it has an edge to node 2 of the first row, which
-    leads to C, and one to node 0 of the second row, which leads to A.
+    A source may also be a target, and must not get a path to itself. So each slot gets two rows of
+    nodes, interleaved from ``node_base[slot]`` on. Node j of the first row leads to target j and
+    all later targets; node j of the second row leads to target j and all earlier ones.
+
+    Example: the targets are A, B and C. If B is also a source, it has an edge to node 2 of the
+    first row, which leads to C, and an edge to node 0 of the second row, which leads to A.
 
     Return the numbers of edges and of nodes.
     """
@@ -200,7 +202,7 @@ def link_fans(
     """Add edges from each source to all other targets of its slot; return the number of edges.
 
     The targets of slot s are ``target_txn[target_start[s] .. target_start[s + 1]]``, ascending. If
-    there are several, the edges lead to the nodes of ``build_fans``.
+    a slot has several targets, the edges go to the auxiliary nodes made by ``build_fans``.
     """
     for i in range(sources):
         slot = source_slot[i]

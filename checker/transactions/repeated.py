@@ -1,8 +1,8 @@
 """Search for the write that each read saw, where a value was written to a key more than once.
 
 Each such read leaves a choice. If one combination of choices explains the history, that is enough.
-A correct history stays correct when reads are left out. So if some choices lead to a violation
-while all other such reads are left out, no combination that includes them needs to be tried.
+A correct history stays correct when reads are left out. So a partial set of choices can be tested
+with all undecided reads left out; if it fails, no extension of it needs to be tried.
 
 Example: T1, T2 and T3 each write x = 1 and y = 1, and T4 reads x -> 1 and y -> nil. All three
 choices for T4's read of x make it a fractured read, so the choices of other readers do not matter.
@@ -23,7 +23,7 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
 _NEAR_MAX: Final = 64
-"""Only this many writes before the likeliest one, and as many after it, are tried for a read."""
+"""Limits the candidates for a read to this many writes on each side of the likeliest one."""
 
 _BEFORE_ALL: Final = -1
 """The pseudo-writer of the initial state, which a read of nil may have seen."""
@@ -40,11 +40,12 @@ class Ambiguity:
     Attributes:
         columns: The history.
         writer: The micro-operation that wrote each version, if only one did.
-        place: Shape (r,), where these values are in ``columns.seen``.
-        read: Shape (r,), the micro-operation that saw each.
-        choice: Shape (r,), the number of the choice that decides who wrote each. All reads of a
-            list share their choices, because they must agree on the order of its elements.
-        choices: The micro-operations of each choice, the likeliest first.
+        place: Shape (r,), the index in ``columns.seen`` of each such value that a read saw.
+        read: Shape (r,), the micro-operation that read each of these values.
+        choice: Shape (r,), the index in ``choices`` of the candidate writers of each value. All
+            reads of a list share their choices, because they must agree on the order of its
+            elements.
+        choices: The candidate writes (micro-operations) of each choice, the likeliest first.
         is_complete: True if ``choices`` has all possible writers.
         lists: True if the writes are appends.
     """
@@ -85,7 +86,10 @@ class Ambiguity:
         return None
 
     def _available(self, at: int, used: set[int]) -> tuple[int, ...]:
-        """Return the candidate writes for choice ``at``; skip ``used`` appends unless all are."""
+        """Return the candidate writes for choice ``at``.
+
+        For lists, appends in ``used`` are skipped; if none remains, only the likeliest is returned.
+        """
         writers = self.choices[at]
         return (
             (tuple(w for w in writers if w not in used) or writers[:1]) if self.lists else writers

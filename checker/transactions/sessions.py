@@ -19,10 +19,11 @@ _NOBODY = -1
 
 @dataclass(slots=True)
 class _Session:
-    """The progress of one process on one key, and the transactions in which it was made.
+    """The furthest that one process has read and appended in the list of one key.
 
-    ``read`` is the length of the longest list that it read, ``written`` the position of the last
-    element that it appended.
+    ``read`` is the length of the longest list that the process read, and ``written`` the highest
+    position of an element that it appended. ``read_by`` and ``written_by`` are the transactions
+    that did so.
     """
 
     read: int = 0
@@ -37,9 +38,9 @@ def broken_guarantees(inferred: Inferred, words: Words, rows: Iterable[int]) -> 
     Args:
         inferred: A history of lists.
         words: Describes its transactions.
-        rows: Transactions, ascending.
+        rows: The transactions to examine, in ascending order.
 
-    Cost: O(their micro-operations).
+    Cost: linear in the micro-operations of ``rows``.
     """
     columns = inferred.columns
     sessions: dict[tuple[int, int], _Session] = {}

@@ -13,7 +13,7 @@ from hearsay.histories.op import Nanos
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
 _LIST_SHOWN: Final = 12
-"""Only the end of longer lists is shown."""
+"""At most this many elements of a list are shown; earlier ones are cut off."""
 _STEPS_SHOWN: Final = 5
 """A transaction with more micro-operations is abridged to those on the relevant keys."""
 
@@ -131,7 +131,7 @@ class Words:
         return f"{verb} {self.value(self.writes(row, key)[-1])}"
 
     def own_before(self, m: int) -> str:
-        """Describe what the transaction of ``m`` had done to that key before.
+        """Describe what the same transaction had done to the key of read ``m`` before that read.
 
         Example: ``read x -> [1] and then appended 2``.
         """
@@ -151,12 +151,12 @@ class Words:
         return " and then ".join(said)
 
     def reads(self, row: int, key: int) -> list[int]:
-        """Return the reads of ``key`` that come before any write of the same transaction to it."""
+        """Return transaction ``row``'s reads of ``key`` that precede its first write to it."""
         columns, external = self._columns, self._inferred.external
         return [m for m in self.micro_of(row) if external[m] and columns.key[m] == key]
 
     def every_read(self, row: int, key: int) -> list[int]:
-        """Return all reads of ``key``, including those after a write of the same transaction."""
+        """Return all of transaction ``row``'s reads of ``key``, even those after its writes."""
         columns = self._columns
         return [m for m in self.micro_of(row) if columns.f[m] == READ and columns.key[m] == key]
 

@@ -50,10 +50,10 @@ class CycleClass:
     Attributes:
         name: The name of the anomaly.
         first: The kind of edge to begin with; the automaton is then in state 0.
-        steps: The next state for each state and kind of edge; kinds that are missing are forbidden.
-        extra: The next state of each state for process and realtime edges, -1 if they are
-            forbidden.
-        accepts: The states in which the walk may end where it began.
+        steps: ``steps[state][kind]`` is the next state; an edge kind that is missing is forbidden.
+        extra: ``extra[state]`` is the next state after a process or realtime edge, or -1 if such
+            edges are forbidden there.
+        accepts: The accepting states; the walk must be in one when it returns to its first node.
         per_key: True if ww edges on the key of the first edge count as a kind of their own,
             ``SAME_KEY``.
     """
@@ -66,7 +66,7 @@ class CycleClass:
     per_key: bool = False
 
     def table(self, extras: Sequence[int]) -> Int64s:
-        """Return the transition table for ``walk_home``; also allow the edge kinds ``extras``."""
+        """Return the transitions for ``walk_home``, also allowing edge kinds in ``extras``."""
         table = np.full((len(self.steps), SAME_KEY + self.per_key), -1, dtype=np.int64)
         for state, steps in enumerate(self.steps):
             for kind, after in steps.items():

@@ -1,9 +1,10 @@
 """Find the cycles of a dependency graph, one class of anomalies after the other.
 
-Linear tests, never enumeration, decide whether the graph has a cycle of one of Adya's classes: they
-look for strongly connected components of the graph restricted to some kinds of edges, or of a
-layered graph. Only then does a search look for a short cycle. It goes breadth first over pairs of
-node and state, so it never repeats work, as a search over paths would.
+To decide whether the graph has a cycle of one of Adya's classes, cycles are never enumerated.
+Instead, strongly connected components are computed in linear time, on a subgraph with only some
+kinds of edges or on a graph with two copies of each node. Only then is a short example cycle
+searched for. That search goes breadth first over pairs (node, automaton state), so unlike a search
+over paths it never repeats work.
 """
 
 from __future__ import annotations
@@ -50,11 +51,10 @@ EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
 
 _SEARCHES: Final = 50
-"""The approximate number of passes that all searches make over the cyclic part of a graph."""
+"""An estimate of how many passes the searches make over the graph, used to choose an engine."""
 
 _WORK_MAX: Final = 30
-"""The work allowed for finding shorter or further cycles of a proven anomaly, measured in passes
-over the edges."""
+"""The work limit, in passes over the edges, for finding more examples or shorter ones."""
 
 _WORK_UNLIMITED: Final = 1 << 55
 
@@ -86,17 +86,17 @@ def find_cycles(
 ) -> Cycles:
     """Find at least one cycle of every class that the graph has, short ones first.
 
-    A process or realtime variant is looked for only if the graph has no such cycle without these
-    edges. A class other than Adya's is looked for only if it would rule out a model that is still
-    possible; fractured reads are always looked for.
+    The "-process" or "-realtime" variant of a class is searched for only if no cycle of that class
+    exists without such edges. A class other than Adya's is searched for only if it would rule out a
+    model that is still possible, except that fractured reads are always searched for.
 
     Args:
         graph: The dependencies, with process and realtime edges.
-        cyclic: The marks of the edges that are on cycles.
+        cyclic: A mask that is true for each edge on a cycle.
         update_txns: Shape (txns,), 1 for each transaction that writes.
         known: Anomalies that the history is known to have.
         wanted: The models that were asked for. Anomalies that none of them forbids get only one
-            example, not the shortest one.
+            example, which need not be the shortest.
         deadline: Checked between searches; classes that were not searched by then are undecided.
     """
     if not cyclic.any():
@@ -155,11 +155,11 @@ class _Region:
         return chosen
 
     def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
-        """Return the rw edges on cycles in which each rw edge follows an edge of ``after_write``.
+        """Return the rw edges on cycles where every rw edge follows a kind in ``after_write``.
 
-        All other dependencies may follow any edge. To decide this, each node gets two copies. Edges
-        of ``after_write`` enter the first copy, all others the second; rw edges leave only the
-        first.
+        Other edges may occur in any order. The test runs on a graph with two copies of each node:
+        edges of a kind in ``after_write`` enter the first copy, all others enter the second, and rw
+        edges leave only from the first.
         """
         edges = self.of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]
@@ -179,7 +179,7 @@ class _Region:
 
 
 class _Hunt:
-    """The searches in one region, and what they found."""
+    """Runs the cycle searches on one ``_Region`` and collects their results."""
 
     def __init__(
         self, region: _Region, known: Iterable[str], wanted: Iterable[str], deadline: Deadline
@@ -211,7 +211,7 @@ class _Hunt:
                 proven = True
 
     def patterns(self) -> None:
-        """Find the anomalies of consistency models that Adya's classes do not tell apart."""
+        """Find special cycles, such as fractured reads, that Adya's classes do not single out."""
         region = self._region
         for kind in (FRACTURED_READ, G_CURSOR, WRITE_CONFLICT, CAUSAL_VIOLATION):
             if kind is FRACTURED_READ or self._tells_more(kind):
@@ -224,7 +224,7 @@ class _Hunt:
             self._search(G_UPDATE, "", first, proven=False, banned=region.reads_only)
 
     def _tells_more(self, kind: CycleClass) -> bool:
-        """Return whether such a cycle would rule out a model that is still possible."""
+        """Return whether a cycle of class ``kind`` would rule out a model not yet ruled out."""
         so_far = ruled_out_by([*self._known, *(cycle.name for cycle in self.found)])
         return not frozenset(RULES_OUT[kind.name]) <= frozenset(so_far)
 
@@ -261,8 +261,8 @@ class _Hunt:
     ) -> None:
         """Add short cycles of class ``kind`` to ``found``; each begins with an edge in ``first``.
 
-        If a cycle is ``proven`` to exist, the work to find it is not limited. A node marked in
-        ``banned`` may occur only as the first node of a cycle.
+        ``proven`` means that such a cycle is known to exist, so the search for the first one has no
+        work limit. A node marked in ``banned`` may occur only as the first node of a cycle.
         """
         region = self._region
         if len(first) and self._deadline():
@@ -305,8 +305,8 @@ class _Hunt:
     ) -> tuple[list[int], int]:
         """Return the edges of the shortest cycle found, and how many edges were looked at.
 
-        The search stops at a cycle of length two, after ``limits[0]`` work if it has found a cycle,
-        or after ``limits[1]`` work if it has not.
+        The search stops early at a cycle of length two. It also stops after examining ``limits[0]``
+        edges if it has found a cycle, or ``limits[1]`` edges if it has not.
         """
         region = self._region
         table, accepts = kind.table(extras), kind.accepting()

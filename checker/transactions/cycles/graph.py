@@ -22,17 +22,17 @@ _KINDS: Final = WW_INFERRED + 1
 class Graph:
     """The dependencies of a history. Node t < ``txns`` is transaction t; the others are auxiliary.
 
-    An edge into an auxiliary node has the kind of the dependency; the edges out of it
-    (``kernels.ON``) continue it. So a relation between many transactions and many others takes
-    linear space.
+    A dependency may pass through auxiliary nodes, so that a many-to-many relation takes only linear
+    space. The first edge of such a path has the kind of the dependency, and the edges out of
+    auxiliary nodes have the kind ``kernels.ON``.
 
     Attributes:
         txns: Number of transactions.
         nodes: Number of nodes.
         src: Shape (e,), the node where each edge begins.
         dst: Shape (e,), the node where it ends.
-        kind: Shape (e,), as in ``kernels``.
-        key: Shape (e,), the key that it is about, -1 for process and realtime.
+        kind: Shape (e,), the kind of each edge, such as ``kernels.WW``.
+        key: Shape (e,), the key that causes each edge, or -1 for process and realtime edges.
     """
 
     txns: int
@@ -52,7 +52,7 @@ class Adjacency:
 
 
 def is_of_kinds(kind: NDArray[Any], kinds: Iterable[int]) -> Bools:
-    """Return which of these edges have one of ``kinds``.
+    """Return a mask that is true where the array ``kind`` holds one of ``kinds``.
 
     This is called so often on small graphs that ``np.isin`` would be too slow.
     """
@@ -76,7 +76,7 @@ def adjacency(nodes: int, src: NDArray[Any], run: Any) -> Adjacency:
 def components(nodes: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, Int32s]:
     """Return the number of strongly connected components, and the component of each node.
 
-    They are numbered against the direction of the edges: sinks first.
+    The components are numbered in reverse topological order, sinks first.
     """
     run = engine(nodes + 2 * len(src))
     by_source = adjacency(nodes, src, run)
@@ -91,7 +91,7 @@ def components(nodes: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, I
 
 
 def on_cycles(graph: Graph) -> Bools:
-    """Return which edges lie on some cycle.
+    """Return a mask that is true for each edge that lies on a cycle.
 
     Cost: O(nodes + edges).
     """

@@ -106,14 +106,14 @@ def components(
 def closing(
     src: Array, dst: Array, by_source: Array, from_edges: Array, reach: Array, closes: Array
 ) -> None:
-    """Mark each of ``from_edges`` whose target leads back to its source by ``by_source`` edges.
+    """Mark each edge in ``from_edges`` that forms a cycle with a path of ``by_source`` edges.
 
     Args:
         src, dst: All edges.
-        by_source: The edges to travel on, ordered by source so that earlier nodes of a topological
-            order (of the components) come first.
+        by_source: The edges that the path may use, in topological order of their sources'
+            components.
         from_edges: The candidates.
-        reach: Room for one word per node.
+        reach: Scratch space, one 64-bit word per node.
         closes: Output; set to 1 for each candidate that lies on such a cycle.
     """
     for begin in range(0, len(from_edges), 62):  # 62 searches share one word, with a bit each.

@@ -17,7 +17,7 @@ _SHORTENED_MAX: Final = 100
 
 
 def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
-    """Yield cycles in the form that is easiest to follow, but no two that are alike.
+    """Yield ``as_told`` of each cycle, skipping cycles that are like one already yielded.
 
     Two cycles are alike if they have the same name and share a transaction.
     """
@@ -34,7 +34,7 @@ def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
     """Return ``cycle``, shortened and rotated so that it is easy to explain.
 
     The result rules out every model that ``cycle`` does. It ends with an rw edge (a missed write),
-    if it has one. Equal cycles begin with the same transaction.
+    if it has one. The rotation does not depend on the step with which ``cycle`` begins.
     """
     if cycle.name.endswith(("-process", "-realtime")):
         cycle = Cycle(cycle.name, _joined(cycle.steps))
@@ -51,7 +51,7 @@ def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
 
 
 def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Join successive process-order steps, as the graph links only neighbouring transactions."""
+    """Merge each run of consecutive process-order steps into a single step."""
     joined = [steps[0]]
     for step in steps[1:]:
         if step.kind == joined[-1].kind == PROCESS:
@@ -62,7 +62,10 @@ def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 
 def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
-    """Replace as many steps as possible by one process or realtime step; None if none can be."""
+    """Return ``cycle`` with a run of steps replaced by one process or realtime step, or None.
+
+    The longest possible run is replaced. The result must rule out every model that ``cycle`` does.
+    """
     size = len(cycle.steps)
     rows = [step.src for step in cycle.steps]
     process, invoked, completed = (

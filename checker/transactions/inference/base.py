@@ -1,4 +1,4 @@
-"""Hold what is inferred from a history: who wrote what, and the dependencies."""
+"""Define the results of dependency inference, and the helpers that lists and registers share."""
 
 from __future__ import annotations
 
@@ -36,10 +36,11 @@ class WriteIndex:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LostUpdates:
-    """Pairs of transactions that read one version and both replaced it.
+    """Pairs of transactions that read the same version of a key and then both wrote that key.
 
-    ``count`` is the number of all pairs; the arrays hold the first few. ``slot`` is what both read:
-    a version, or the number of versions plus k for the initial state of key k.
+    ``count`` is the total number of pairs; ``one`` and ``other`` hold the first few. ``slot[i]`` is
+    the state that pair i read: a version number, or the number of versions plus k for the initial
+    state of key k.
     """
 
     count: int
@@ -56,14 +57,14 @@ class Inferred:
         columns: The history.
         writes: The writes of that history.
         longest: The read that saw the longest list of each key, or -1; not used for registers.
-        position: The place of each version in that list, or -1.
+        position: The index of each version in its key's longest list, or -1.
         committed: True for each transaction that certainly took effect.
-        external: True for each micro-operation that reads a key that its transaction had not
-            written.
+        external: True for each read of a key that the same transaction had not yet written.
         problem: The problems of each micro-operation, as bits such as ``kernels.GARBAGE``.
         unordered: True for each key whose reads contradict each other about the order of its
             versions, or leave it open.
-        dirty: A version of each key that a failed transaction wrote and others built upon, or -1.
+        dirty: One version per key that a failed transaction wrote and a committed version follows,
+            or -1 if the key has none.
         lost: The lost updates.
         cyclic: The keys whose version order has a cycle.
         graph: The ww, wr and rw dependencies.
@@ -152,7 +153,10 @@ def index_writes(columns: TxnColumns) -> WriteIndex:
 
 
 def surely_committed(columns: TxnColumns) -> UInt8s:
-    """Return 1 for each transaction that was answered; kernels add those whose writes were seen."""
+    """Return 1 for each transaction with outcome ok, and 0 for the others.
+
+    Kernels later also set the flag of indeterminate transactions whose writes were seen.
+    """
     committed: UInt8s = (columns.outcome == OK).astype(np.uint8)
     return committed
 
@@ -231,7 +235,7 @@ def link_fans(edges: Edges, fans: Fans, run: Any) -> None:
 
 
 def distinct(numbers: NDArray[Any]) -> NDArray[Any]:
-    """Return each number once, ascending.
+    """Return the distinct values of ``numbers`` in ascending order.
 
     ``np.unique`` uses a hash table, which takes 30 times as long for millions of numbers.
     """

@@ -12,9 +12,9 @@ from hearsay.checker.transactions.inference.base import Inferred, made_dense, st
 def with_client_orders(inferred: Inferred) -> Graph:
     """Return the graph with process and realtime edges between committed transactions.
 
-    Each transaction has at most one edge for its process, and three for real time. A transaction
-    that ended at the very moment at which another one began does not precede it in real time, but
-    it does in the order of their process.
+    This adds at most one process edge and three real-time edges per transaction. If one transaction
+    ends exactly when another begins, they are not ordered in real time, but they are still ordered
+    if they belong to the same process.
     """
     columns, graph, committed = inferred.columns, inferred.graph, inferred.committed
     run = engine(steps_of(columns))

@@ -1,7 +1,7 @@
 """The loops over transactions on lists; the rules of ``checker.transactions.kernels`` apply.
 
 The longest read of a key shows the order of its versions, and every other read must be a prefix of
-it. Reads and writers of neighboring versions then depend on each other.
+it. The dependencies between transactions follow from that order.
 
 Example: transaction 0 appends 1 and transaction 1 appends 2; transaction 2 reads [1] and
 transaction 3 reads [1, 2]. The order is 1, 2. So 0 comes before 1 (ww) and before 2 (wr), 1 before
@@ -61,8 +61,9 @@ def order_versions(
 ) -> None:
     """Order the versions of each key as its longest read shows them.
 
-    Each version that was seen is known to be committed, unless its transaction failed.
-    ``dirty[k]`` becomes a version of a failed transaction with a committed one after it.
+    The writer of each version in that read is marked in ``committed``, unless it failed. If a
+    committed version of key k follows one from a failed transaction, ``dirty[k]`` is set to the
+    failed transaction's version.
     """
     for k in range(len(longest)):
         m = longest[k]
@@ -223,7 +224,10 @@ def order_own_appends(
     position: Array,
     problem: Array,
 ) -> None:
-    """Mark appends that were seen without, or before, the previous one of the same transaction."""
+    """Mark each append that reads show out of order within its own transaction.
+
+    That is, the transaction's previous append to the same key is missing or comes later.
+    """
     for t in range(len(offset) - 1):
         if committed[t] == 0:
             continue
@@ -256,9 +260,9 @@ def link_lists(
 ) -> int:
     """Add ww edges between the writers of consecutive versions; return how many.
 
-    ``after[v]`` becomes the first committed version after v that another transaction wrote,
-    ``first[k]`` the first committed version of the key, and ``last_txn[k]`` the transaction that
-    wrote the last.
+    Three more arrays are filled. ``after[v]`` is the first committed version after v that has a
+    different writer. ``first[k]`` is the first committed version of key k, and ``last_txn[k]`` is
+    the transaction that wrote the key's last committed version.
     """
     edges = 0
     for k in range(len(longest)):
@@ -321,11 +325,12 @@ def link_list_reads(
     source_slot: Array,
     source_txn: Array,
 ) -> tuple[int, int]:
-    """Add the wr edges of reads and the rw edges of external reads, from index ``edges`` on.
+    """Add wr edges for reads and rw edges for external reads, starting at index ``edges``.
 
-    If a transaction reads its own appends, the last element appended by another transaction shows
-    whom it read from. Reads of a key's last version become sources of the key's ``Fans``, since
-    they precede all appends that nobody saw. Return the numbers of edges and of sources.
+    If a list ends with the reader's own appends, the wr edge comes from the writer of the last
+    element before them. A read of a key's last version precedes all appends that nobody saw, so it
+    is recorded in ``source_slot`` and ``source_txn`` as a source for ``Fans``. Return the total
+    number of edges and the number of sources.
     """
     sources = 0
     for t in range(len(offset) - 1):

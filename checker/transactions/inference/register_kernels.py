@@ -1,7 +1,7 @@
 """The loops over transactions on registers; the rules of ``checker.transactions.kernels`` apply.
 
-A read names the write that it saw, since no value is written twice. The order of two writes is
-known only if the second transaction had read what the first one wrote.
+No value is written twice, so the value that a read returns identifies its write. The order of two
+writes is known only if the second transaction had read what the first one wrote.
 
 Example: transaction 0 writes 1; transaction 1 reads 1 and writes 2; transaction 2 reads 1. So 0
 comes before 1 (wr, ww) and before 2 (wr), and 2 before 1 (rw), since it missed the 2.
@@ -37,9 +37,9 @@ def judge_registers(
     external: Array,
     problem: Array,
 ) -> None:
-    """Mark what is wrong with single reads, which reads are external, and which writes were seen.
+    """Check each read by itself, and fill in ``problem``, ``external`` and ``committed``.
 
-    A transaction whose write was seen is committed, unless it failed.
+    A transaction is marked as committed if another one read its write and it did not fail.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
@@ -105,12 +105,12 @@ def link_register_reads(
     target_slot: Array,
     target_version: Array,
 ) -> tuple[int, int, int]:
-    """Add wr edges, and record who read each version and with what the reader overwrote it.
+    """Add wr edges, and record the readers of each version and the versions they wrote over it.
 
-    The read may itself follow a write by the same transaction. A *slot* identifies a state of a
-    register: a version's number, or ``versions + k`` for the initial state of key k. Return the
-    numbers of edges, of sources (slot, reader), and of targets (slot, the version with which a
-    reader overwrote it).
+    A *slot* identifies a state of a register: a version's number, or ``versions + k`` for the
+    initial state of key k. Each external read is stored as a *source* (slot, reader). If a reader
+    later writes the key, a *target* (slot, new version) is stored, even if the reader had also
+    written the key before the read. Return the numbers of edges, sources and targets.
     """
     edges = 0
     sources = 0

@@ -1,10 +1,10 @@
 """Infer the dependencies between transactions that read and write registers.
 
-Each value is written once, so a read names the write that it saw. Two things are known about the
-order of a key's versions: the initial state comes first, and what a transaction writes follows
-what it had read of that key. (Otherwise there would be a cycle of wr and ww, so this holds at read
-committed and above.) ``KeyAssumptions`` add the order in which one process, or all processes, saw
-the versions.
+Each value is written once, so the value that a read returns identifies its write. Two things are
+known about the order of a key's versions: the initial state comes first, and what a transaction
+writes follows what it had read of that key. (Otherwise there would be a cycle of wr and ww, so this
+holds at read committed and above.) ``KeyAssumptions`` add the order in which one process, or all
+processes, saw the versions.
 """
 
 from __future__ import annotations
@@ -103,9 +103,10 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
 def _link_reads(
     columns: TxnColumns, writes: WriteIndex, external: UInt8s, edges: Edges
 ) -> tuple[tuple[Int32s, Int32s], _Successions]:
-    """Add wr edges to ``edges``, and return two sets of pairs.
+    """Add wr edges to ``edges``; return who read each slot, and which versions replaced it.
 
-    They are (slot, transaction that read it) and (slot, version with which a reader overwrote it).
+    The first result has pairs (slot, reading transaction) as two arrays. The second has pairs
+    (slot, version that a reader of the slot then wrote). ``_Successions`` defines slots.
     """
     reads = int(np.count_nonzero(columns.f == READ))
     source_slot, source_txn, target_slot, target_version = (
@@ -184,7 +185,7 @@ def _ordered(
 
 
 def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
-    """Return which versions have one known writer that took effect."""
+    """Return a mask of the entries of ``version`` that have a single, committed writer."""
     writer = inferred.writes.writer[version]
     committed = inferred.committed[inferred.writes.txn_of[writer]] == 1
     certain: Bools = (writer >= 0) & committed & (inferred.writes.repeated[version] == 0)
@@ -192,7 +193,7 @@ def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
 
 
 def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
-    """Return which pairs have both versions written by the same transaction."""
+    """Return a mask that is true where one transaction wrote both ``slots[i]`` and ``later[i]``."""
     writer, txn_of = inferred.writes.writer, inferred.writes.txn_of
     versions = len(writer)
     earlier = np.append(writer, np.full(len(inferred.columns.keys), -1, dtype=np.int32))[slots]
@@ -220,7 +221,11 @@ def _unique_pairs(slot: Int32s, txn: Int32s) -> tuple[Int32s, Int32s]:
 
 
 def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
-    """Return the keys with a version that comes before itself, or before the initial state."""
+    """Return the keys whose version order is contradictory.
+
+    ``slots[i]`` must precede ``later[i]``. A key is returned if these pairs form a cycle on it, or
+    put a version before its initial state.
+    """
     versions, keys = len(columns.values), len(columns.keys)
     found, component = components(versions + keys, slots, later)
     into_initial = later >= versions
@@ -254,7 +259,7 @@ class _Touch:
 
 
 def _touches(inferred: Inferred) -> Iterator[_Touch]:
-    """Yield the first and last slot of each key that a committed transaction read or wrote."""
+    """Yield a ``_Touch`` for each committed transaction and each key that it read or wrote."""
     columns, writes = inferred.columns, inferred.writes
     versions = len(columns.values)
     for txn in np.flatnonzero(inferred.committed):
@@ -290,8 +295,8 @@ def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
 def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
     """Yield the pairs (earlier, later) of slots of a key whose order follows from real time.
 
-    A transaction that read or wrote the earlier slot ended before one with the later slot began.
-    Pairs that follow from others are left out (transitive reduction).
+    Slot A precedes slot B if a transaction that read or wrote A ended before one that read or wrote
+    B began. Pairs implied by other pairs are left out (transitive reduction).
     """
     invoked, completed = inferred.columns.invoked, inferred.columns.completed
     waiting: dict[int, list[_Touch]] = {}

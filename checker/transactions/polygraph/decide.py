@@ -63,12 +63,15 @@ DEMANDS: Final[Mapping[str, Demand]] = {
 """The demands of each model, weaker models first."""
 
 _OF_SESSIONS: Final = implied_by("causal")
-"""Causal consistency and the session guarantees.  The latter are checked directly only on lists."""
+"""Causal consistency and the models it implies, such as the session guarantees.
+
+The session guarantees are checked directly only in histories of lists.
+"""
 
 _NO_CYCLES: Final = frozenset(
     {"view-serializable", "monotonic-view", "monotonic-snapshot-read", "pram"}
 )
-"""Models that a history may violate even if it has none of the cycles that rule them out."""
+"""Models that the absence of forbidden cycles is not enough to prove."""
 
 _ANY_ORDER: Final = frozenset(
     f"{strong}read-{what}committed"
@@ -84,7 +87,7 @@ class Orders:
     Args:
         inferred: The history.
         graph: Its dependencies, with process and realtime edges.
-        budget: Once it is exhausted, the answer is TOO_LONG or TOO_LARGE.
+        budget: Time and memory limits; exceeding them gives the answer TOO_LONG or TOO_LARGE.
         lists: True if reads return lists.
         broken: Models that the history is already known to violate.
 
@@ -167,7 +170,7 @@ class Orders:
         )
 
     def _cycles_tell(self, demand: Demand) -> bool:
-        """Return whether lists reveal enough for cycles alone to decide this demand.
+        """Return whether, in a history of lists, the cycle search alone decides ``demand``.
 
         Only the order of appends that nobody saw is unknown. It matters only if the model forbids
         concurrent writes to a key, as snapshot isolation does.

@@ -1,9 +1,9 @@
 """Look for an order that explains all reads by executing the transactions one after another.
 
-They are tried in the order in which they ended. A write is blocked while some transaction has yet
-to read the version that it would replace. If that reader depends on the blocked write itself, the
-current version came too early. Execution is then rolled back to before that version, which has to
-wait for the blocked write.
+Transactions are tried in the order in which they ended. A write is blocked while some transaction
+has yet to read the key's current version. If that reader itself depends on the blocked write, there
+is a deadlock: the current version was written too early. Execution is then rolled back to before
+that version was written, and its writer must wait for the blocked write.
 """
 
 from __future__ import annotations
@@ -27,19 +27,24 @@ from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
 _PATIENCE: Final = 8
-"""A blocked write can wait for the readers of the current version, or move before that version's
-writer. It moves only if waiting would shift it more than this many times as far as moving."""
+"""The bias in favour of letting a blocked write wait for the current version's readers.
+
+The alternative is to roll back and run the write before that version's writer. That is done only if
+waiting would shift the write more than this many times as far in the order.
+"""
 
 _ASKED_MAX: Final = 10_000
 """The most nodes that one search for a deadlock visits."""
 
 
 def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run: Any) -> bool:
-    """Return whether executing the transactions finds an order; False does not rule one out.
+    """Try to find a valid order by executing the transactions; return whether one was found.
+
+    A result of False does not prove that no order exists.
 
     Args:
         polygraph: The transactions.
-        src, dst: The order that is known.
+        src, dst: The edges known so far; node ``src[i]`` must precede node ``dst[i]``.
         budget: Its deadline ends the attempt.
         run: The kernels.
 
@@ -75,10 +80,10 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
 
 
 def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, int]]:
-    """Return, per blocked node, a pair of nodes (early, late) whose reversal would unblock it.
+    """Return for each blocked node a pair of nodes (early, late); swapping them would unblock it.
 
-    ``early`` is the start of the writer that is in the way, ``late`` the commit of the blocked
-    transaction. The pairs are sorted by ``rank[late] - rank[early]``.
+    ``early`` is the start of the transaction whose write blocks the node, and ``late`` is the
+    commit of the blocked transaction. The pairs are sorted by ``rank[late] - rank[early]``.
     """
     key = state.obstacle[blocked]
     own, holder, writer = plan.txn_of[blocked], state.holder[key], plan.writer[state.current[key]]

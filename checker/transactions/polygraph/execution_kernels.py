@@ -1,8 +1,9 @@
 """The loops of ``execution``; the rules of ``checker.transactions.kernels`` apply.
 
-Nodes (starts and commits of transactions) are executed by *rank*, the order in which their
-transactions ended, as far as dependencies and readers allow. A *link* is an edge that is added
-after a rollback, so that the same order is not tried again.
+A node is the start or the commit of a transaction. Its *rank* is its position when the transactions
+are sorted by end time. Nodes are executed in order of rank, unless a dependency or a pending read
+forces one to wait. A *link* is an edge that is added after a rollback, so that the same order is
+not tried again.
 
 Example: transaction 0 writes 1, transaction 1 writes 2, and transaction 2 reads 1; they ended in
 this order. ``advance`` executes 0 and is blocked at 1, since 2 has yet to read the 1. Called
@@ -65,22 +66,22 @@ class State(NamedTuple):
     """The progress of an execution.
 
     Attributes:
-        count: Four numbers. CURSOR: no node of a lower rank is ready; DONE, BLOCKED: how many
-            nodes were executed, and are blocked; LINKS: how many links were learned.
-        degree: The number of nodes before each node that are still to be executed.
+        count: Four counters. ``count[CURSOR]`` is a rank below which no node is ready. The others
+            count the executed nodes (DONE), the blocked nodes (BLOCKED) and the links (LINKS).
+        degree: The number of each node's predecessors that are not yet executed.
         ready: True for each rank whose node can be executed.
         place: The step at which each node was executed, or -1.
-        log: The nodes as they were executed.
+        log: The executed nodes, in order of execution.
         blocked: The nodes whose predecessors are executed, but which must wait to write a key.
         obstacle: The key that blocks each node, or -1.
-        current: The current entry of each key.
+        current: The entry (written version) that each key holds now.
         previous: The entry that each entry replaced.
         waiting: The number of transactions that have yet to read the current entry of each key.
-        holder: The transaction that began and is yet to write each key, or -1.
-        link: Shape (links, 2): which node must come before which, as was learned.
-        link_after, link_before: The last link that begins, or ends, at each node, or -1.
-        next_after, next_before: The link before each link that begins, or ends, at the same node,
-            or -1.
+        holder: The transaction that has begun and will write each key when it commits, or -1.
+        link: Shape (links, 2); the first node of each row must precede the second.
+        link_after, link_before: The heads of linked lists: each node's newest outgoing link and
+            newest incoming link, or -1.
+        next_after, next_before: The next older link in each of these lists, or -1.
     """
 
     count: Array
@@ -105,8 +106,8 @@ def advance(plan: Executable, state: State) -> Any:
     """Execute nodes until one is blocked; return it, or -1 if no node is ready any more.
 
     A node is ready once all nodes before it were executed; the lowest rank goes first. It is
-    blocked if it would replace a version that some transaction has yet to read, or write a key
-    that another transaction, which began before, is yet to write.
+    blocked if it would replace a version that some transaction has yet to read, or if another
+    transaction has begun, but not yet committed, and writes the same key.
     """
     count, key, waiting, holder = state.count, plan.key, state.waiting, state.holder
     while count[CURSOR] < len(plan.node_at):
@@ -178,9 +179,9 @@ def circle(
     Write the blocked nodes of such a cycle into ``found`` and return how many there are.
 
     Args:
-        most: After this many nodes the search ends without finding anything.
-        asker: The node that waits for each node; must hold -1.
-        queue, found: Room for nodes.
+        most: The search gives up after visiting this many nodes.
+        asker: Scratch space, one number per node; must be filled with -1.
+        queue, found: Scratch space for nodes; ``found`` also receives the result.
     """
     queue[0] = u
     done, known = 0, 1

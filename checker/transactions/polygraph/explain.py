@@ -36,7 +36,8 @@ class _Edge(NamedTuple):
     """An edge to the later moment ``dst``, with its reason in words.
 
     ``is_known_of`` is true for wr and process edges, which make the earlier transaction visible to
-    the later one. ``rests_on`` has the numbers of the conclusions that the edge depends on.
+    the later one. ``rests_on`` has the indices in ``Reasons._concluded`` of the write orders,
+    derived earlier in the proof, that justify this edge.
     """
 
     dst: Moment
@@ -50,11 +51,12 @@ class _Against(NamedTuple):
     """A reason that rules out an order of two writes: the cycle that it would close.
 
     Attributes:
-        way: The phrases that prove the order of two transactions; empty if a list that was read
-            shows the order of the two writes, or if one of them is the initial state.
-        reader: A transaction that read the earlier write, although ``way`` puts it after the later
-            write; -1 if ``way`` leads from the later write to the earlier one.
-        rests_on: The numbers of the conclusions that it depends on.
+        way: One phrase for each edge of the path that contradicts the order. It is empty if a list
+            read shows the order of the two writes, or if one of them is the initial state.
+        reader: A transaction that read the supposedly earlier write, although the path shows that
+            it ran after the later one. It is -1 if the path instead leads from the supposedly later
+            writer to the earlier one.
+        rests_on: The indices in ``Reasons._concluded`` of the conclusions that the path uses.
         cycle: The steps of the cycle.
     """
 
@@ -102,9 +104,9 @@ class Reasons:
         self._after: dict[Moment, list[_Edge]] = {}
         self._concluded: list[_Conclusion] = []
         self.alternatives: tuple[tuple[Step, ...], ...] = ()
-        """The cycles that either order of the last two writes would close; set by ``lines``."""
+        """The cycles closed by each order of the two conflicting writes; set by ``lines``."""
         self.keys: frozenset[int] = frozenset()
-        """The keys that matter; set by ``lines``."""
+        """The keys that occur in the proof; set by ``lines``."""
         self.stale: Stale | None = None
         """The read that completes the contradiction, if there is one; set by ``lines``."""
         self._readers: dict[_Entry, list[int]] = {}
@@ -112,7 +114,7 @@ class Reasons:
         self._take_clients(without)
 
     def lines(self) -> tuple[str, ...]:
-        """Return the lines that derive a contradiction, or () if that would need backtracking."""
+        """Return the lines of a proof that no order exists, or () if it needs backtracking."""
         pairs = [pair for pair in combinations(self._readers, 2) if pair[0].key == pair[1].key]
         progress = True
         while progress:
@@ -232,7 +234,7 @@ class Reasons:
         return None
 
     def _conclude(self, first: _Entry, second: _Entry, otherwise: _Against) -> None:
-        """Note that ``first`` was written before ``second``, and what follows from it."""
+        """Record that ``first`` was written before ``second``, and add the edges that follow."""
         order = _order(first.writer, second.writer)
         rests_on = otherwise.rests_on
         if otherwise.way not in ((), (order,)):
@@ -251,7 +253,7 @@ class Reasons:
                 self._add((reader, 0), missed)
 
     def _told(self, pair: tuple[_Entry, _Entry], one: _Against, other: _Against) -> Iterator[str]:
-        """Yield the needed conclusions, then why neither order of the two writes is possible."""
+        """Yield the proof: its intermediate conclusions, then why ``pair`` fits neither order."""
         needed = set(one.rests_on | other.rests_on)
         for number in range(len(self._concluded) - 1, -1, -1):
             if number in needed:
@@ -322,7 +324,10 @@ class Reasons:
         return known
 
     def _missed(self, first: _Entry, second: _Entry) -> str:
-        """Say what was read: ``read x -> 1 from T1, not the 2 of T2``."""
+        """Say that a read saw ``first``, not ``second``.
+
+        Example: ``read x -> 1 from T1, not the 2 of T2``.
+        """
         read = f"read {self._words.key(first.key)}"
         if first.version < 0:
             read += f" -> {'[]' if self._lists else 'nil'}"
@@ -333,7 +338,7 @@ class Reasons:
 
 
 def _because(order: str, why: str) -> str:
-    """Join an order and its reason, which may begin with the same words."""
+    """Return "``order``: ``why``", or only ``why`` if it already begins by stating the order."""
     return why if why.startswith(f"{order} in ") else f"{order}: {why}"
 
 

@@ -19,7 +19,7 @@ Array = Any
 NOTHING: Final = 0
 WRITES: Final = 1
 ALL: Final = 2
-"""The parts that a model may require to be totally ordered: none, writes, or all transactions."""
+"""The values of ``ordered`` in ``deduce``: a model orders nothing, writes, or all transactions."""
 
 
 def sort(start: Array, order: Array, dst: Array, degree: Array, sequence: Array) -> int:
@@ -57,7 +57,7 @@ def close(
     bit: Array,
     reach: Array,
 ) -> None:
-    """Note in ``reach[u]`` which nodes come after u: bit i stands for node ``first + i``.
+    """Set ``reach[u]`` to a bitmask of the nodes reachable from u; bit i is node ``first + i``.
 
     Args:
         sequence: All nodes, in topological order.
@@ -89,7 +89,7 @@ def prune(
     dst: Array,
     edges: int,
 ) -> tuple[int, int, int]:
-    """Try to decide which of the entries ``first[p]`` and ``second[p]`` came first.
+    """Try to decide, for each pair p, whether entry ``first[p]`` or ``second[p]`` came first.
 
     If one order would close a cycle, the other one holds: add edges to the later entry's writer
     from the writer and the readers of the earlier entry. If ``src`` has no room for these edges,
@@ -141,7 +141,7 @@ def prune(
 
 
 def complete(order: Array) -> bool:
-    """Extend an order to its transitive closure.
+    """Replace the adjacency matrix ``order`` by its transitive closure, in place.
 
     Return whether the result is acyclic: no node comes before itself.
 

@@ -34,7 +34,7 @@ Table = NDArray[Any]
 
 @dataclass(frozen=True, slots=True)
 class SessionChains:
-    """The transactions of each client, one after another.
+    """A partition of the transactions into chains: sequences in which one client could run them.
 
     Attributes:
         count: Number of chains.
@@ -73,11 +73,13 @@ def chains_of(inferred: Inferred, run: Any) -> SessionChains:
 
 
 class Bits:
-    """Notes in bit i of row t whether transaction ``first + i`` knew of transaction t.
+    """A bit matrix: bit i of row t is set if transaction ``first + i`` knew of transaction t.
+
+    The matrix is computed in blocks of columns; ``first`` is the first column of a block.
 
     Args:
         accesses: The reads and writes of the transactions.
-        src, dst: Edges from transactions to those that knew of them.
+        src, dst: The edges; transaction ``dst[i]`` knew of transaction ``src[i]`` directly.
         run: The kernels.
 
     Attributes:
@@ -123,9 +125,10 @@ class Bits:
 
 
 class Clocks:
-    """Stores in row t, column i how many transactions of chain ``first + i`` were known to t.
+    """A matrix: row t, column i counts the transactions of chain ``first + i`` that t knew of.
 
-    The rows are vector clocks over ``chains``. Other arguments and attributes are as in ``Bits``.
+    The rows are vector clocks over ``chains``. ``first``, the other arguments and the attributes
+    are as in ``Bits``.
     """
 
     def __init__(
@@ -177,12 +180,12 @@ class Clocks:
 def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) -> Pairs:
     """Return the pairs (earlier, later) of writers of a key that read atomicity implies.
 
-    Under that model a transaction knows of those whose writes it read, but not transitively.
+    Under read atomicity, a transaction knows only of the transactions it read from directly.
 
     Args:
         accesses: The reads and writes of the transactions.
-        process: The process of each transaction, if it also knew of the earlier transactions of
-            that process.
+        process: The process of each transaction, or None. If given, a transaction also knows of the
+            earlier transactions of its process.
         run: The kernels.
     """
     key, txns = accesses.key, accesses.txns

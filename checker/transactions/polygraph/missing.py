@@ -23,10 +23,10 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""The approximate number of subsets that are checked; it decides whether to start numba."""
+"""An estimate of how many subsets will be checked, used to decide whether to start numba."""
 
 _FOLLOWED_MAX: Final = 6
-"""A person can follow a proof with this many transactions."""
+"""The most transactions in a proof that is still easy to follow; above it, ``fewest`` retries."""
 _PRIME: Final = 1009
 _FACTORS: Final = (541, 547, 557, 563)
 """Each factor gives one shuffle of the transactions: sorted by ``row * factor % _PRIME``."""
@@ -107,9 +107,9 @@ def no_order(
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return a small set of transactions for which ``fails`` is true, searching ``near`` first.
 
-    The result depends on the order in which they are tried. If more than
-    ``_FOLLOWED_MAX`` are found, the surrounding transactions are tried, too, in several other
-    orders.
+    ``txns`` is the number of all transactions. The result depends on the order in which they are
+    tried. So if it has more than ``_FOLLOWED_MAX`` members, the search is repeated on a wider range
+    around ``near``, in several shuffled orders.
     """
     rows = min((_smallest(left, fails) for left in (near, near[::-1])), key=len)
     if len(rows) <= _FOLLOWED_MAX:
@@ -123,10 +123,10 @@ def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> 
 def _smallest(left: Sequence[int], fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return a failing subset of ``left`` that stops failing if any one member is removed.
 
-    If a set of numbers fails, so must every superset. Then the last number of the shortest prefix
-    that fails is needed. Together with it, a shorter part of that prefix fails, which yields the
-    next number, and so on. Prefixes are taken from alternating ends, so that ``left`` shrinks fast
-    if the numbers that are needed lie close together.
+    ``fails`` must be monotonic: every superset of a failing set fails too. Each round bisects for
+    the shortest prefix of ``left`` that fails together with the members found so far. The last
+    element of that prefix is a new member, and the next round searches the rest of the prefix. That
+    rest is reversed, so that ``left`` shrinks fast if the members lie close together.
 
     Cost: O(log n) calls of ``fails`` for each number returned.
     """

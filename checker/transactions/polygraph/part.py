@@ -12,10 +12,11 @@ from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
 
 
 def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
-    """Return these transactions as if there had been no others.
+    """Return a history of only the transactions ``rows``, as if no others had run.
 
-    Appends of others are taken out of the lists that were read, and reads of registers that saw a
-    write of others are left out. So whatever explains the whole history explains each part of it.
+    Elements appended by dropped transactions are removed from the lists that were read, and
+    register reads that saw a dropped write are omitted. So an order that explains the whole history
+    also explains the result.
 
     Args:
         columns: The whole history.

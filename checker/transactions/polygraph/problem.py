@@ -1,4 +1,4 @@
-"""Represent what is known of an order of transactions, and what is open.
+"""Represent the search for an order of transactions: the known edges and the open choices.
 
 Such a problem is called a *polygraph* (Papadimitriou 1979). Often it is not known which of two
 writes of a key came first. One of the two orders must hold, and either has consequences: a
@@ -51,7 +51,7 @@ class Accesses:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Polygraph:
-    """The accesses of transactions, and which of their moments are known to come before which.
+    """The reads and writes of a history, with a graph of the known order of its moments.
 
     A *moment* is the start or the commit of a transaction.
 
@@ -60,8 +60,8 @@ class Polygraph:
         moments: Number of moments; these are the first nodes.
         begin, commit: The nodes of each transaction: two under snapshot isolation, otherwise the
             same.
-        src, dst: Shape (edges,), the order that is known.
-        priority: The approximate time of each node.
+        src, dst: Shape (edges,); node ``src[i]`` is known to precede node ``dst[i]``.
+        priority: The rank of each node's transaction by end time; 0 for all other nodes.
     """
 
     accesses: Accesses
@@ -75,9 +75,9 @@ class Polygraph:
 
 
 def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
-    """Return which transaction wrote and read what.
+    """Collect the committed writes of a history and the reads that saw them.
 
-    Reads are left out if nobody, or more than one transaction, may have written what they saw.
+    A read is left out unless the value that it saw has exactly one possible writer.
 
     Cost: O(n log n).
     """
@@ -159,7 +159,7 @@ def polygraph_of(
     without: tuple[int, ...],
     is_snapshot: bool,
 ) -> Polygraph:
-    """Build the polygraph that asks for an order of the transactions that explains all reads.
+    """Build the polygraph of a history, for ``solve`` or a visibility check to work on.
 
     Args:
         inferred: The history.
@@ -199,9 +199,9 @@ def polygraph_of(
 def _split(known: Polygraph, kind: UInt8s) -> Polygraph:
     """Split each node u in two: it reads at node ``2 u`` and commits at node ``2 u + 1``.
 
-    An rw edge says that the reader read before the writer committed. Any other dependency says
-    that the later transaction read after the earlier one had committed. An auxiliary node
-    continues both, so it has two nodes as well.
+    An rw edge says that the reader read before the writer committed. Any other dependency says that
+    the later transaction read after the earlier one had committed. Dependencies of both sorts can
+    pass through an auxiliary node, so it is split in two as well.
     """
     on = kind == ON
     source = 2 * known.src + (kind != RW)

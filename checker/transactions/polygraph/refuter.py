@@ -16,7 +16,7 @@ from hearsay.checker.transactions.polygraph.problem import accesses_of
 from hearsay.histories.txn_columns import OK
 
 TXNS_MAX: Final = 5_000
-"""The largest history (number of transactions) for which tables of all pairs are made."""
+"""The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""
 
 _WIDTHS: Final = (32, 64, 128, 256, 512)
 """The lengths of the ranges of transactions that ``narrowed`` tries."""
@@ -28,7 +28,7 @@ class TransactionRefuter:
     """Proves, without backtracking, that transactions on registers cannot satisfy a ``Demand``.
 
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
-    that may decide other pairs. This is what ``explain.Reasons`` says in words.
+    that may decide other pairs. ``explain.Reasons`` puts the same reasoning into words.
 
     Hundreds of subsets are checked, so dependencies are inferred only once, for the whole history.
     """

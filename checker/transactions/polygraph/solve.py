@@ -23,7 +23,7 @@ _PAIR_BYTES: Final = 40
 _EXECUTED_FROM: Final = 1_000
 """``solve`` tries ``executes`` first only above this many moments; below, pruning is faster."""
 _ROOM: Final = 1024
-"""Room that is always kept for this many more edges."""
+"""The number of spare edge slots reserved before each round of pruning, besides one per pair."""
 
 
 class Solution(Enum):
@@ -39,11 +39,11 @@ class Solution(Enum):
 def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     """Decide whether the transactions can be ordered.
 
-    If there are many transactions, first execute them in the order in which they ended. If that
-    fails, or if they are few, find out which of two writes came first wherever the other order
-    would close a cycle. Search the orders of the remaining pairs by backtracking.
+    If there are many transactions, first try to execute them in the order in which they ended. If
+    that fails, or if there are few, order each pair of writes for which one of the two orders would
+    close a cycle. Then search the orders of the remaining pairs by backtracking.
 
-    Cost: O(n log n) if they can be executed, otherwise a bit for each pair of transactions.
+    Cost: O(n log n) if execution succeeds; otherwise a bit of memory for each pair of transactions.
     """
     search = _Search(polygraph, budget)
     is_large = polygraph.moments > _EXECUTED_FROM
@@ -51,9 +51,10 @@ def solve(polygraph: Polygraph, budget: Budget) -> Solution:
 
 
 class _Choice(NamedTuple):
-    """The state of the search before one of two writes was assumed to be the first.
+    """A backtracking point: the state of the search before it guessed the order of two writes.
 
-    If that assumption fails, the other write came first.
+    ``edges`` is the number of edges at that point. ``first`` and ``second`` hold the undecided
+    pairs of writes; the guess concerns pair 0.
     """
 
     edges: int
@@ -62,7 +63,7 @@ class _Choice(NamedTuple):
 
 
 class _Search:
-    """The search for an order: what is known or assumed, and which pairs of writes are open."""
+    """The state of a search: the known and guessed edges, and the undecided pairs of writes."""
 
     def __init__(self, polygraph: Polygraph, budget: Budget) -> None:
         self._polygraph = polygraph

@@ -51,21 +51,21 @@ def knows_no_better(
     """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
 
     If a transaction knew of write A of a key but read write B, then B came after A. If
-    ``converges``, these conclusions and the edges of ``polygraph`` must form no cycle. Otherwise it
-    is enough that the earlier writer did not know of the later one.
+    ``converges`` is true, these orderings and the edges of ``polygraph`` must form no cycle.
+    Otherwise it is enough that the writer of A did not know of the writer of B.
 
     Args:
-        polygraph: The history; its edges must order writes, so none is an rw edge.
-        graph: The dependencies, for the order of processes.
-        inferred: The history, for its clients.
+        polygraph: The reads, writes and known order; it must have been built without rw edges.
+        graph: The dependencies; only the process and wr edges are used.
+        inferred: The history; only the processes and times of its transactions are used.
         budget: Its deadline ends the work.
         causal: True if "knows of" is transitive.
         sessions: True if a transaction knows of the earlier ones of its process.
         converges: True if all processes must agree on one order of the writes.
         lists: True if reads return lists.
 
-    Cost: O(n log n), times the number of clients if ``causal``. If clocks cannot decide, one bit
-    for each pair of transactions.
+    Cost: O(n log n), times the number of clients if ``causal``. If vector clocks cannot decide, the
+    check computes one bit for each pair of transactions.
     """
     accesses = polygraph.accesses
     read = np.repeat(accesses.writer, np.diff(accesses.reader_from)), accesses.reader
@@ -128,7 +128,7 @@ def _judged(
 
 
 def _fit(polygraph: Polygraph, pairs: list[Pairs], run: Any) -> Solution:
-    """Return whether the writes can be ordered so that the first of each pair comes first."""
+    """Return ``ORDER`` if the edges of ``polygraph`` plus those in ``pairs`` form no cycle."""
     src, dst = _joined([(polygraph.src, polygraph.dst), *pairs])
     out = adjacency(polygraph.nodes, src, run)
     fits = sorted_forward(polygraph.nodes, out, dst, run) is not None

@@ -38,17 +38,17 @@ def link_chains(
 ) -> int:
     """Put the transactions of each process into one chain; return how many chains there are.
 
-    A process that begins after another one has made its last transaction continues its chain, as
-    when a client gets a new process after a crash.
+    A new process may take over the chain of a process whose last transaction has already ended, as
+    happens when a client gets a new process after a crash.
 
     Args:
         last: The last transaction of each process.
         by_end: All transactions, ascending by ``ended``.
         chain_of, latest: The chain of each process, and the latest transaction of each chain; must
             hold -1.
-        spare: Room for the chains that may be continued.
-        chain, place, previous: The chain of each transaction, its place there from 1 on, and the
-            transaction before it there, or -1. These are written.
+        spare: Scratch space for the chains of finished processes.
+        chain, place, previous: Outputs for each transaction: its chain, its position in the chain
+            (from 1), and its predecessor in the chain or -1.
     """
     chains = 0
     spares = 0
@@ -121,18 +121,19 @@ def overwritten_by_clock(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find pairs of writers of a key, the first of which wrote before the second.
+    """Find pairs (earlier, later) of writers of a key whose order follows from the reads.
 
-    A version's writer is paired only with the latest writer in each chain that the version's
-    readers knew of, and only if it did not know of that writer itself. The other pairs follow.
-    Return how many there are; those that do not fit into ``src`` are only counted.
+    For each version and each chain, take the latest writer of the key that any reader of the
+    version knew of. Pair it with the version's writer, unless that writer already knew of it. All
+    other pairs follow by transitivity. Return the number of pairs; those that do not fit into
+    ``src`` and ``dst`` are only counted.
 
     Args:
         ranked, chain, place: The writers of all entries with their chains and places, ascending by
             key, chain and place.
         first, clock: As in ``advance_clocks``.
-        runs: Room for one number for each chain, and one more.
-        missed: Room for a clock.
+        runs: Scratch space, one number per chain plus one.
+        missed: Scratch space for one row of ``clock``.
     """
     edges = 0
     begin = 0
@@ -187,13 +188,13 @@ def overwritten_by_bits(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find pairs of writers of a key, the first of which wrote before the second.
+    """Find pairs (earlier, later) of writers of a key whose order follows from the reads.
 
-    That follows where a transaction knew of the first and read the version of the second. Return
-    how many pairs there are; those that do not fit into ``src`` are only counted.
+    A pair (a, b) is found if some transaction knew of a but read b's version. Return how many pairs
+    there are; those that do not fit into ``src`` are only counted.
 
     Args:
-        first, bit, reach: As in ``close``: which transactions know of each one.
+        first, bit, reach: As in ``close``; ``reach[t]`` marks the transactions that know of t.
         stamp: Scratch space, one number per entry; must hold -1.
     """
     edges = 0
@@ -235,11 +236,11 @@ def overwritten_at_once(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find ordered pairs of a key's writers, if a transaction knows only of those it read from.
+    """Find pairs (earlier, later) of writers of a key, for knowledge that is not transitive.
 
-    If ``latest`` is not empty, a transaction also knows of the earlier ones of its session, of
-    which only the latest writer of each key is paired. Return how many pairs there are; those that
-    do not fit into ``src`` are only counted.
+    A transaction knows of those that it read from. If ``latest`` is not empty, it also knows of the
+    earlier transactions of its session; among these, only the latest writer of each key is used.
+    Return how many pairs there are; those that do not fit into ``src`` are only counted.
 
     Args:
         source, read_from, read_key: The writers and keys that each transaction read from, ascending
