@@ -81,7 +81,7 @@ def _journal(path: Path) -> Path:
 
 
 def _write_skews(*, lists: bool) -> History:
-    """Return pairs of concurrent transactions that read what the other one writes (write skew).
+    """Return a history of write skews: pairs of transactions that read each other's keys.
 
     Each pair is a dependency cycle, so the kernels that search cycles are compiled, too.
     """
@@ -99,7 +99,7 @@ def _write_skews(*, lists: bool) -> History:
 
 
 def _fractured_read() -> History:
-    """Return blind writes by one client, and one read that saw halves of two transactions.
+    """Return a history of blind writes, and one read that mixes the values of two transactions.
 
     The history is small, but once kernels are compiled, small histories use them, too.
     """

@@ -1,4 +1,4 @@
-"""Errors that the harness raises, each with the exit code of the command that it ends."""
+"""Errors that the harness raises.  Each class sets the exit code of the failing command."""
 
 from __future__ import annotations
 

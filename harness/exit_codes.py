@@ -1,4 +1,4 @@
-"""Exit codes, the same for every command that judges."""
+"""Exit codes, shared by all commands that report a verdict."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ Value = TypeVar("Value")
 
 @contextmanager
 def writing(path: Path, failure: type[HarnessError] = EnvironmentFailure) -> Iterator[None]:
-    """Turn an ``OSError`` into a ``failure`` that names ``path``."""
+    """Convert an ``OSError`` to the exception class ``failure``, naming ``path``."""
     try:
         yield
     except OSError as error:
@@ -24,7 +24,11 @@ def writing(path: Path, failure: type[HarnessError] = EnvironmentFailure) -> Ite
 
 
 def read_json(path: Path, kind: type[Value], version_max: int | None = None) -> Value:
-    """Read a JSON file; raise ``BadInput`` if it is missing, malformed or of a later version."""
+    """Decode a JSON file as the type ``kind``.
+
+    Raises ``BadInput`` if the file is missing or malformed, or if its ``schema_version`` is above
+    ``version_max``.
+    """
     try:
         value = msgspec.json.decode(path.read_bytes(), type=kind)
     except OSError as error:

@@ -144,7 +144,7 @@ def _judged(store: RunStore, run: RunDirectory, check_seconds: float) -> JudgedR
 
 
 class _Nobody:
-    """A watcher of a live run that ignores everything."""
+    """A watcher of a live run that ignores all progress reports."""
 
     def saw(self, event: Event) -> None: ...
 

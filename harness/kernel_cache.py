@@ -1,8 +1,8 @@
-"""Choose the directory in which numba caches compiled kernels, by the state of their sources.
+"""Choose numba's cache directory for compiled kernels, based on a hash of their source files.
 
-Numba recompiles a kernel when the file that defines it changes, but does not notice a change
-in another file whose functions or constants the kernel uses.  So each state of the sources gets a
-cache directory of its own, and the directories of other states are removed.
+Numba recompiles a kernel when the file that defines it changes, but does not notice a change in
+another file whose functions or constants the kernel uses.  So each version of the sources gets its
+own cache directory, and the directories of other versions are removed.
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ def use_kernel_cache(root: Path = _ROOT) -> None:
 
 
 def _digest(root: Path) -> str:
-    """Return a digest of all sources of kernels.
+    """Return a hash of all source files on which kernels depend.
 
-    A file counts if it defines kernels or has "kernel" in its path.  So does any file from which
-    such a file imports constants.
+    A file is included if it defines kernels, has "kernel" in its path, or supplies constants to a
+    file of those two kinds.
     """
     found = (path for package in _PACKAGES for path in (root / package).rglob("*.py"))
     sources = {path.relative_to(root).as_posix(): path.read_bytes() for path in found}

@@ -85,7 +85,7 @@ _OTHER: Final = AllowedRange(-_INTEGER_MAX - 1, _INTEGER_MAX)
 
 
 def check_number(name: str, value: float) -> None:
-    """Raise ``BadInput`` if the option ``name`` may not be ``value``."""
+    """Raise ``BadInput`` if ``value`` is out of range for the option called ``name``."""
     problem = LIMITS.get(name, _OTHER).problem(value)
     if problem is not None:
         raise BadInput(f"--{name}: {problem}")
@@ -104,7 +104,7 @@ def not_a_bug(name: str, known: Iterable[str]) -> str:
 
 
 def require_known(option: str, wanted: Sequence[object], known: Iterable[object]) -> None:
-    """Raise ``BadInput`` unless all values of a filter are among the ``known`` ones."""
+    """Raise ``BadInput``, naming ``option``, if a value in ``wanted`` is not in ``known``."""
     if not wanted:
         return
     # Shorter names come first, so that k2 stands before k10.
@@ -122,7 +122,7 @@ def _perhaps(name: str, known: Iterable[str]) -> str:
 
 
 def seeds_of(text: str) -> range:
-    """Return the seeds that ``text`` means: "A..B", both included, or "A".
+    """Parse a range of seeds, "A..B" (inclusive), or a single seed, "A".
 
     Raises:
         BadInput: The text means no seed, or more than ``SEEDS_MAX``.  The message does not name

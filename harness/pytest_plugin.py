@@ -52,7 +52,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.fixture
 def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> LiveRuns:
-    """Return a function that runs a live cluster under faults; the test fails unless it is valid.
+    """Return a function that runs a live cluster and fails the test unless the run is valid.
 
     The arguments of ``hearsay_live(...)`` are options of ``hearsay run`` and override those of the
     marker.  ``hearsay_live.judge(...)`` does the same, but returns the run whatever its verdict.
@@ -65,9 +65,10 @@ def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> LiveRuns:
 
 @pytest.fixture
 def hearsay_simulated(request: pytest.FixtureRequest) -> SimulatedRuns:
-    """Return a function that simulates Hearsay's own cluster; the test fails unless it is valid.
+    """Return a function that simulates a run and fails the test unless the run is valid.
 
-    It is called like ``hearsay_live``.  Options that are not given are drawn from the seed.
+    It simulates Hearsay's own cluster, and is called like ``hearsay_live``.  Options that are not
+    given are drawn from the seed.
     """
     from hearsay.harness.testing import SimulatedRuns  # noqa: PLC0415  Few sessions need it.
 

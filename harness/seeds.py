@@ -7,7 +7,7 @@ from hashlib import blake2b
 
 
 def derive(seed: int, *path: str) -> random.Random:
-    """Return the random stream that ``seed`` and ``path`` name, independent of all others.
+    """Return an independent random generator for ``seed`` and the stream name ``path``.
 
     Equal arguments give equal streams, in every process and on every machine.
     """

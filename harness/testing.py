@@ -1,4 +1,4 @@
-"""Run clusters and check histories inside a user's tests; ``pytest_plugin`` makes fixtures of this.
+"""Run clusters and check histories in a user's tests; ``pytest_plugin`` wraps this in fixtures.
 
 Nothing here needs pytest.  A run or history that is not valid raises ``NotValid``.
 """
@@ -43,7 +43,7 @@ use_kernel_cache()  # Nothing has imported numba yet, as few histories need it.
 
 
 class NotValid(AssertionError):
-    """A run or history had to be valid, and is invalid or inconclusive."""
+    """Raised when a run or history that must be valid is invalid or inconclusive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +66,7 @@ class LiveRuns:
     module: ModuleType
 
     def __call__(self, **options: Any) -> JudgedRun:
-        """Make one run and return it; raise ``NotValid`` unless it is valid.
-
-        Otherwise like ``judge``.
-        """
+        """Make one run and return it, like ``judge``, but raise ``NotValid`` unless it is valid."""
         __tracebackhide__ = True
         return _must_be_valid(self.judge(**options))
 
@@ -132,7 +129,7 @@ class SimulatedRuns:
 
 @dataclass(frozen=True, slots=True)
 class CheckedHistory:
-    """Checks histories.  ``told`` collects an explanation of each that is not valid."""
+    """A callable that checks histories; it appends an explanation of each failure to ``told``."""
 
     told: list[str] = field(repr=False)
 
@@ -144,7 +141,7 @@ class CheckedHistory:
         workload: str | None = None,
         consistency_model: str | None = None,
     ) -> Verdict:
-        """Check ``history`` and return its verdict, which is always valid.
+        """Check ``history``; return the verdict if it is valid, and raise ``NotValid`` otherwise.
 
         Args:
             history: A file, or the operations themselves.
@@ -225,9 +222,9 @@ def _explanation(verdicts: Mapping[str, Verdict], history: History) -> list[str]
 
 
 def _opening(history: Path | str | History | Iterable[Op]) -> Opened | None:
-    """Return the opening event of a journal, or ``None`` for a file of another tool.
+    """Return the first event of a journal file, or ``None`` for another tool's history file.
 
-    Operations that a test made itself count as a journal of ours.
+    For operations that are passed in memory, return a default ``Opened`` event.
     """
     return opening_of(Path(history)) if isinstance(history, Path | str) else Opened()
 

@@ -11,7 +11,7 @@ from hearsay.histories.op import Nanos
 
 
 class RunClock:
-    """A monotonic clock that shows the nanoseconds since it was created: the time of a journal."""
+    """The clock for journal timestamps: monotonic nanoseconds since this object was created."""
 
     def __init__(self) -> None:
         self.began_at = time.monotonic_ns()

@@ -24,19 +24,19 @@ _PATIENCE_S = 0.25
 def spread(
     work: Callable[[Item], Result], items: Iterable[Item], jobs: int
 ) -> Generator[tuple[Item, Result], None, None]:
-    """Yield every item with its result, as soon as it is done; ``jobs`` processes do the work.
+    """Apply ``work`` to ``items`` in ``jobs`` processes; yield (item, result) as each finishes.
 
-    Closing the iterator ends the processes.  Raises what ``Crew.spread`` raises.
+    Closing the iterator kills the processes.  Raises the same errors as ``Crew.spread``.
     """
     with Crew(work, jobs) as crew:
         yield from crew.spread(items)
 
 
 class Crew(Generic[Item, Result]):
-    """A group of ``jobs`` processes that apply the same function to items.
+    """A pool of ``jobs`` worker processes that apply the same function to items.
 
-    If ``jobs`` is 1, the work is done in this process.  Leaving the context kills the processes,
-    and so does the end of this process, whatever its cause.
+    If ``jobs`` is 1 and there is no ``lost`` callback, the work is done in the calling process. The
+    workers are killed when the ``with`` block ends or the calling process dies.
     """
 
     def __init__(
@@ -155,7 +155,10 @@ class _Worker(Generic[Item, Result]):
             return
 
     def result(self) -> tuple[Item, Result]:
-        """Return the item and its result.  Raises ``WorkerEnded``, or what the work raised."""
+        """Wait for the worker's answer, and return (item, result).
+
+        Raises ``WorkerEnded`` if the process died, and re-raises any exception from ``work``.
+        """
         self.busy = False
         try:
             result, error = self.connection.recv()

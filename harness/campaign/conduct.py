@@ -1,8 +1,8 @@
 """Conduct a campaign: hand out the remaining work, and record the results.
 
-A campaign consists of independent work items: making a run, repeating or shrinking a failed one, or
-running the canary. The result of an item is its record; if there are several, the first counts.
-Items without a record are performed when the campaign is resumed.
+A campaign consists of independent work items: making a run, repeating or shrinking a failed run, or
+running the canary.  Each finished item yields a record; if an item is performed twice, the first
+record counts.  When a campaign is resumed, the items without a record are performed.
 """
 
 from __future__ import annotations
@@ -40,16 +40,16 @@ KEPT_BACK: Final = 1 / 3
 
 
 class Workers(Protocol):
-    """Processes that perform items, on this machine or on many."""
+    """A pool of processes that perform work items, on this machine or on many."""
 
     @property
     def count(self) -> int:
-        """Return how many items are performed at a time."""
+        """Return the number of items that can be performed in parallel."""
 
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
-        """Perform the items, and yield each with its record as it is done.
+        """Perform the items, and yield (item, record) as each one finishes.
 
-        Items are taken as late as possible, because earlier results may change which items remain.
+        ``items`` is consumed lazily, because earlier results may change which items remain.
         """
 
 
@@ -64,7 +64,7 @@ class CampaignWatcher(Protocol):
 def open_campaign(
     store: Path, file: Path, spec: Spec, text: str, *, fresh: bool
 ) -> tuple[CampaignDirectory, CampaignRecord]:
-    """Open the unfinished campaign of exactly this file and commit, or create a new one.
+    """Open an unfinished campaign with the same file text and git commit, or create a new one.
 
     If ``fresh`` is set, always create a new one.
 
@@ -93,7 +93,7 @@ def open_campaign(
 
 
 class Conductor:
-    """Runs one campaign, from the records so far until its items are done or its time is up."""
+    """Runs or resumes one campaign, until all its items are done or its time is up."""
 
     def __init__(
         self,
@@ -113,7 +113,7 @@ class Conductor:
         self._before = self.findings.seconds / workers.count
         self._skipped = False
         self._slowest = {True: 0.0, False: 0.0}
-        """Seconds that the slowest run took so far: ``True`` for live, ``False`` for simulated."""
+        """The longest duration of a run so far, in seconds, keyed by ``Task.live``."""
         for ran in self.findings.ran.values():
             self._time(ran)
 
@@ -181,7 +181,7 @@ class Conductor:
         return list(self._in_time(items))
 
     def _in_time(self, items: Iterable[Item]) -> Iterator[Item]:
-        """Yield the items for which there is still time when a worker asks for them."""
+        """Yield items lazily, skipping those that no longer fit in the campaign's time limit."""
         limit = self.spec.budget.seconds
         for item in items:
             if not self._fits(self._expected(item)):
@@ -239,9 +239,10 @@ def sweep(store: Path, campaign: str, findings: Findings) -> int:
 def _unfinished(
     folder: Path, text: str, code: str | None
 ) -> tuple[CampaignDirectory, CampaignRecord] | None:
-    """Find the latest campaign in ``folder`` that can be resumed.
+    """Find the latest campaign in ``folder`` that can be resumed, or return ``None``.
 
-    It is unfinished, has the same file and commit, and no other process conducts it.
+    It must be unfinished, have the file contents ``text`` and the git commit ``code``, and not be
+    in use by another process.
     """
     for path in sorted((path for path in folder.iterdir() if path.is_dir()), reverse=True):
         try:

@@ -20,13 +20,13 @@ from hearsay.harness.errors import EnvironmentFailure
 
 CONNECT_SECONDS: Final = 20
 AHEAD: Final = 2
-"""Items handed out for each worker thread: one that it performs, and one waiting."""
+"""The number of items submitted per worker thread: one running, and one queued."""
 
 _PATIENCE_S: Final = 0.25
 
 
 class DaskWorkers:
-    """All workers that a Dask scheduler has, including those that join later.
+    """A pool made of all workers of a Dask scheduler, including those that join later.
 
     Leaving the context cancels unfinished items, and stops the cluster if it was started here.
     """

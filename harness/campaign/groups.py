@@ -1,8 +1,9 @@
-"""Group failures by what seems to be their cause.  Pure.
+"""Group failed runs by their likely cause.  Pure.
 
-Two runs fail alike if the same checker found the same kind of anomaly, and if the faults that one
-of them needs were also injected in the other.  Only shrinking shows which faults a run needs.  So
-the simplest failure of each group is shrunk, and a failure that fits no group starts a new one.
+A run joins a group if it has the same finding (checker and kind of anomaly), and if it suffered
+every kind of fault that is needed to make the group's first member fail.  Only shrinking shows
+which faults are needed, so the simplest run of each group is shrunk.  A run that fits no group
+starts a new one.
 """
 
 from __future__ import annotations
@@ -65,10 +66,10 @@ class Group:
         return sum(self.finding in one.found for one in self.again)
 
     def takes(self, failure: Ran) -> bool:
-        """Return whether ``failure`` belongs here: it had all faults that the first member needs.
+        """Return whether ``failure``, which has the same finding, belongs to this group.
 
-        Until the first member has been shrunk, nobody knows which faults it needs.  So every
-        failure with the same finding fits.
+        It does if it suffered every kind of fault that the first member needs to fail.  Until that
+        member has been shrunk, those faults are unknown, and every failure is accepted.
         """
         if not self.proven or self.shrunk is None:
             return True
@@ -114,7 +115,7 @@ def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
 def to_run_again(
     groups: Iterable[Group], tasks: Mapping[int, Task], reruns: int
 ) -> list[tuple[Ran, int]]:
-    """Return a live failure of each group to repeat, with the numbers of the attempts still due.
+    """Return the reruns still due, as (failure, attempt number), for one live run per group.
 
     Simulated runs are not repeated: they are deterministic, which shrinking verifies.
     """
@@ -141,7 +142,7 @@ def finding_of(failure: Ran) -> str:
 
 
 def _best_first(failure: Ran, findings: Findings) -> tuple[bool, int, int]:
-    """Return a sort key: first failures that are shrunk already, then those with few faults."""
+    """Return a sort key that puts already shrunk failures first, then those with fewer faults."""
     return failure.task not in findings.shrunk, len(failure.faults), failure.task
 
 

@@ -98,7 +98,7 @@ class Shrunk(Struct, frozen=True, kw_only=True, tag=True):
 class Canary(Struct, frozen=True, kw_only=True, tag=True):
     """The result of running nodes with a known bug, to prove that the checkers notice it.
 
-    ``seed`` is that of the run that caught the bug; ``None`` means that no run did.
+    ``seed`` is the seed of the run that caught the bug, or ``None`` if no run did.
     """
 
     bug: str
@@ -125,7 +125,8 @@ CODES: Final = {
 class CampaignRecord(Struct, frozen=True, kw_only=True):
     """The contents of ``campaign.json``.
 
-    ``spec`` and ``first_fresh`` determine all tasks.  ``text`` is the campaign file's content.
+    ``text`` is the campaign file's content, and ``first_fresh`` the first seed of each matrix that
+    asks for ``Fresh`` seeds.  ``spec`` and ``first_fresh`` determine all tasks.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -139,7 +140,7 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
 
 @dataclass(slots=True)
 class Findings:
-    """All records of a campaign by task; if an item was performed twice, the first one counts."""
+    """A campaign's records, keyed by task number; of duplicate records, only the first is kept."""
 
     ran: dict[int, Ran] = field(default_factory=dict)
     again: dict[int, list[RanAgain]] = field(default_factory=dict)
@@ -175,7 +176,7 @@ class Findings:
 
     @property
     def seconds(self) -> float:
-        """Return the time that all items took together."""
+        """Return the sum of the durations of all recorded items, in seconds."""
         canary = [] if self.canary is None else [self.canary.seconds]
         again = (one.seconds for attempts in self.again.values() for one in attempts)
         ran = (one.seconds for one in self.ran.values())

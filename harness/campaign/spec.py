@@ -49,18 +49,16 @@ _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
 
 class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Seeds that are new in each campaign, but stay the same when a campaign is resumed.
-
-    ``fresh`` is the number of seeds.
-    """
+    """A request for ``fresh`` seeds, drawn anew for each campaign but kept when it is resumed."""
 
     fresh: int
 
 
 def _one_or_several(kind: Any) -> Any:
-    """Return a type that accepts a ``kind`` or a tuple of them.
+    """Return the type of a matrix field: one value of the type ``kind``, or a tuple of them.
 
-    A list of "NAME=VALUE" is a single value, which may also be written as one text or as a table.
+    If ``kind`` is a list (of "NAME=VALUE"), the whole list is one value; a string or a TOML table
+    is accepted in its place.
     """
     return kind | str | dict[str, Any] if get_origin(kind) is list else kind | tuple[kind, ...]
 
@@ -76,7 +74,7 @@ _Options: Any = defstruct(
     frozen=True,
     kw_only=True,
 )
-"""The options of a run as fields: each has one value or a list of values."""
+"""A struct with a field for each run option except the seed; each holds one or several values."""
 
 
 class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  # type: ignore[call-arg, misc]
@@ -124,7 +122,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def read_spec(path: Path) -> tuple[Spec, str]:
-    """Return the contents and the text of a campaign file; check every combination of options.
+    """Read and validate a campaign file; return its parsed ``Spec`` and its raw text.
 
     Raises:
         BadInput: The file cannot be read or is wrong; the message names file, line and field.
@@ -174,7 +172,7 @@ def combinations(matrix: Matrix) -> list[GivenOptions]:
 
 
 def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
-    """Yield the options that the matrix sets, with their spelling in the file and their values."""
+    """Yield (option, its name as written in the file, its values) for each option that is set."""
     for option in OPTIONS.values():
         for name in option.spellings:
             if (value := getattr(matrix, name, None)) is not None:
@@ -193,7 +191,7 @@ def _seeds(seeds: str | Fresh, first_fresh: int) -> range:
 
 
 def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
-    """Yield the fields that are wrong, except for options that each run checks itself."""
+    """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
     if spec.canary != NO_CANARY and spec.canary not in CATALOGUE:

@@ -23,7 +23,7 @@ MEMBERS_MAX: Final = 20
 """At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
 
 STEPS_MAX: Final = 12
-"""A shrunk run keeps hundreds of steps if time ran out; only this many of them are listed."""
+"""List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
 
 VERDICTS: Final = tuple(CODES)
 NOT_RUN: Final = "not run"
@@ -36,7 +36,7 @@ class Ending(Enum):
 
 
 class FailedRun(Struct, frozen=True, kw_only=True):
-    """One failing run.  ``run`` is its name below the store, or empty."""
+    """One failed run.  ``run`` is its path relative to the store, or "" if it was not kept."""
 
     title: str
     verdict: str
@@ -81,9 +81,9 @@ class CanarySummary(Struct, frozen=True, kw_only=True):
 
 
 class Cell(Struct, frozen=True, kw_only=True):
-    """The verdict counts of all runs that have the same options.
+    """One row of the summary table: the verdict counts of all runs that share these options.
 
-    "drawn" stands for an option that the seed decides.
+    The value "drawn" means that each run drew the option from its seed.
     """
 
     world: str
@@ -119,7 +119,7 @@ class Summary(Struct, frozen=True, kw_only=True):
 
     @property
     def missed(self) -> tuple[str, ...]:
-        """Return the kinds of runs ("live", "simulated") that were planned but never made."""
+        """Return the kinds of run ("live", "simulated") that were planned but not made at all."""
         return _missed(self.table)
 
 
@@ -242,7 +242,7 @@ def _failure(ran: Ran, task: Task) -> FailedRun:
 
 
 def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
-    """Return the cells in alphabetical order; runs that were not made count as "not run"."""
+    """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
     cells: dict[tuple[str, ...], dict[str, int]] = {}
     for task in tasks:
         ran = findings.ran.get(task.number)
@@ -255,7 +255,7 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
 
 
 def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
-    """Return the kinds of runs ("live", "simulated") that were planned but never made."""
+    """Return the kinds of run ("live", "simulated") that were planned but not made at all."""
     made: dict[str, int] = {}
     for cell in table:
         runs = sum(cell.counts[verdict] for verdict in VERDICTS)

@@ -35,7 +35,7 @@ class Task(Struct, frozen=True, kw_only=True):
 
     @property
     def title(self) -> str:
-        """Return its options in words: "live register faults=kill,pause nodes=3 seed=7"."""
+        """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
         world = "live" if self.live else "simulated"
         workload = self.given.get("workload") or ("register" if self.live else "any")
         others = {name: value for name, value in self.given.items() if name != "workload"}
@@ -44,7 +44,7 @@ class Task(Struct, frozen=True, kw_only=True):
 
     @property
     def expected_seconds(self) -> float:
-        """Return roughly how many seconds it will take."""
+        """Return a rough estimate of the run's duration, in seconds."""
         if not self.live:
             return SIMULATED_S
         return scheduled(RunOptions(seed=self.seed, **self.given)).time_s + LIVE_OVERHEAD_S
@@ -60,7 +60,7 @@ class Task(Struct, frozen=True, kw_only=True):
         return draw_plan(self.seed, self.given)
 
     def command(self) -> str:
-        """Return the command that makes this run by itself."""
+        """Return the command line that makes this run outside the campaign."""
         if self.live:
             return self.config().command()
         seeds = f"{self.seed}..{self.seed}"

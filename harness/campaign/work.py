@@ -1,7 +1,7 @@
-"""Perform one item of a campaign in a worker process: make a run, repeat it, or shrink it.
+"""Perform one campaign item in a worker process: a run, a rerun, a shrink, or the canary.
 
-An item may be performed several times, here or elsewhere: the first record counts, and runs that no
-record refers to are deleted later.
+An item may be performed more than once, perhaps on different machines.  Only its first result
+record counts; stored runs that no record refers to are deleted later.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 CANARY_RUNS_MAX: Final = 50
 SIMILAR_RUNS_MAX: Final = 10
-"""To shrink a live failure, at most this many simulated runs try to reproduce it."""
+"""A live failure is shrunk in simulation; at most this many runs try to reproduce it there."""
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):
-    """The place where results are stored, and the budget for items.
+    """The settings that every worker needs: where to store runs, and its time limits.
 
     Attributes:
         store: The run store, a directory that all workers see under this path.
@@ -69,10 +69,10 @@ class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Shrink(Struct, frozen=True, kw_only=True, tag=True):
-    """An item that finds the fewest steps with which a failed task still shows ``finding``.
+    """An item that shrinks a failed run to the fewest steps that still produce ``finding``.
 
-    ``run`` is the name of the run that failed, ``seconds`` the time that is left for shrinking, if
-    that is limited.
+    ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
+    has left, or ``None`` if it has no limit.
     """
 
     task: Task
@@ -243,7 +243,7 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
 
 
 def _plan_from_live_run(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
-    """Return simulated runs that come close to the live run, at most ``SIMILAR_RUNS_MAX``."""
+    """Return up to ``SIMILAR_RUNS_MAX`` simulation plans that approximate the failed live run."""
     run = RunDirectory(Path(place.store) / item.run)
     return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 

@@ -1,7 +1,7 @@
-"""Complete names that users type: ``hearsay run --workload reg`` and then Tab.
+"""Shell tab completion for option values, such as ``hearsay run --workload reg<Tab>``.
 
-Each function gets the beginning of a name and returns names, mostly with a description.  It imports
-what it needs when it runs, so that ``--help`` answers immediately.
+Each function takes the prefix typed so far and returns the matching names, often with descriptions.
+Imports are inside the functions, so that ``--help`` answers immediately.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Completions = list[str] | list[tuple[str, str]]
 
 
 def complete_run(context: typer.Context, incomplete: str) -> Completions:
-    """Return the links and runs of the store, the latest first."""
+    """Return matching run names: "latest" and "latest-failed", then stored runs, newest first."""
     from hearsay.harness.run.store import LATEST, LATEST_FAILED, RunStore
 
     runs = RunStore(Path(context.params.get("store") or "runs")).runs()
@@ -32,9 +32,9 @@ def complete_workload(incomplete: str) -> Completions:
 
 
 def one_of(table: str) -> Callable[[str], Completions]:
-    """Return a function that completes the names in ``table``, "MODULE:NAME" below ``hearsay``.
+    """Return a completer for the names in ``table``, a "MODULE:NAME" relative to ``hearsay``.
 
-    That is the table against which the option is checked, so the two cannot disagree.
+    Pass the collection that also validates the option, so that the two cannot disagree.
     """
 
     def complete(incomplete: str) -> Completions:
@@ -44,7 +44,7 @@ def one_of(table: str) -> Callable[[str], Completions]:
 
 
 def complete_faults(incomplete: str) -> Completions:
-    """Return the list with its last name completed: "kill,partition" for "kill,par"."""
+    """Return completions of a comma-separated list: "kill,par" gives "kill,partition"."""
     from hearsay.nemesis.kinds import FAULT_KINDS
 
     before, comma, last = incomplete.rpartition(",")

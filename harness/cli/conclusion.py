@@ -1,4 +1,4 @@
-"""The common ending of every command that judges a run."""
+"""The last step of commands that judge a run: store the verdict, and print a summary."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ def conclude(
 ) -> ExitCode:
     """Store the verdict, write the report, print a summary, and return the exit code.
 
-    The summary of an invalid run fits on one screen, together with the lines ``more`` that follow
-    it; ``hearsay show`` and ``explain`` print the full details.
+    ``more`` holds extra lines to print at the end.  For an invalid run, the output is cut to fit on
+    one screen; ``hearsay show`` and ``hearsay explain`` print the full details.
     """
     stored = store_verdict(store, run, analysis)
     analysis = stored.analysis

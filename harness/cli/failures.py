@@ -41,7 +41,7 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
 
 
 def _keep_traceback(error: BaseException) -> str:
-    """Write the traceback to a temporary file and return its name; on failure return the text."""
+    """Write the traceback to a temporary file; return its path, or the traceback if that fails."""
     lines = "".join(traceback.format_exception(error))
     try:
         with tempfile.NamedTemporaryFile(

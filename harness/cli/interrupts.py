@@ -12,10 +12,10 @@ _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 
 @contextmanager
 def interrupted_once() -> Iterator[None]:
-    """Raise KeyboardInterrupt at the first SIGINT or SIGTERM, and ignore any more.
+    """Raise ``KeyboardInterrupt`` at the first SIGINT or SIGTERM, and ignore later ones.
 
-    Tools that stop a whole process group send the signal twice, and the second one must not keep
-    us from reporting what was done.
+    Tools that stop a whole process group send the signal twice, and the second signal must not
+    interrupt the report of what was done.
     """
 
     def interrupt(*_: object) -> None:

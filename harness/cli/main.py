@@ -1,4 +1,4 @@
-"""The ``hearsay`` command: its parts, and how it ends.
+"""The entry point of ``hearsay``: it registers the subcommands, and sets the exit code.
 
 The ``commands`` modules declare options and help; the modules beside them do the work. Commands
 import what they need when they run, so that ``--help`` answers immediately.
@@ -25,7 +25,7 @@ INTERRUPTED: Final = 130
 """The exit code after Ctrl-C, as in shells."""
 
 COMPLETING: Final = "_HEARSAY_COMPLETE"
-"""This variable is set if the shell wants to complete a command."""
+"""The environment variable that the shell sets when it asks for tab completions."""
 
 ENDING_MAX_S: Final = 3.0
 """Seconds to wait at exit for threads and exit handlers that a user's code left behind."""

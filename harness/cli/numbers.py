@@ -1,4 +1,4 @@
-"""The check that every number on the command line passes before its command begins."""
+"""Range-check every numeric command-line option before the command runs."""
 
 from __future__ import annotations
 

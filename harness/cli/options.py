@@ -174,7 +174,7 @@ Command: TypeAlias = Callable[..., None]
 
 
 def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
-    """Add the options of a run to a command, which receives them in a dictionary, by name.
+    """Return a decorator that adds the run options to a command, as a dict in its first argument.
 
     Args:
         live: True if the command makes live runs. Only then do options have defaults: a simulated

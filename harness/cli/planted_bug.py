@@ -19,10 +19,10 @@ def list_bugs(console: Console) -> ExitCode:
 
 
 def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
-    """Return the text to print for ``verdict``, whose sentence is ``said``, and its style.
+    """Return (text, rich style) for printing ``verdict``; ``said`` is the verdict's sentence.
 
-    If nodes had a planted ``bug`` and the verdict is valid, the bug went unnoticed. Then the text
-    also says which conditions trigger the bug, and the style is not that of success.
+    A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
+    says what triggers the bug, and has the colour of an inconclusive verdict.
     """
     if bug is None or not isinstance(verdict, Valid):
         return said, f"bold {COLOURS[word(verdict)]}"

@@ -25,7 +25,7 @@ _WIDTH_MIN: Final = 60
 
 
 class Terminal(Console):
-    """A console that escapes control characters and shows markup as it is."""
+    """A rich console that escapes control characters and does not interpret markup."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ def screen_width(console: Console) -> int:
 
 
 def print_json(text: str) -> None:
-    """Print JSON with all unprintable characters but newlines escaped, which keeps its meaning."""
+    """Print JSON text, replacing unprintable characters other than newlines by JSON escapes."""
     plain = (c if c.isprintable() or c == "\n" else json.dumps(c)[1:-1] for c in text)
     print(text if text.isprintable() else "".join(plain))
 

@@ -39,11 +39,15 @@ _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
 
 SCREEN_ROWS: Final = 25
-"""The end of a failing run's output takes at most this many rows of a terminal."""
+"""The summary of a failed run is cut to fit in this many terminal rows."""
 
 
 class _Room(NamedTuple):
-    """Limits of a summary: rows per sentence, rows per line of proof, and lines of proof."""
+    """Size limits for the summary of a violation.
+
+    ``sentence`` and ``line`` are the terminal rows allowed for one sentence and for one line of the
+    proof; ``lines`` is the number of lines of the proof.
+    """
 
     sentence: int
     line: int
@@ -51,11 +55,11 @@ class _Room(NamedTuple):
 
 
 _ROOMS: Final = (_Room(4, 3, 6), _Room(3, 2, 6), _Room(3, 2, 4), _Room(2, 1, 4), _Room(1, 1, 3))
-"""``failure_lines`` uses the first of these limits with which its output fits."""
+"""Limits from loosest to tightest; ``failure_lines`` uses the first at which its output fits."""
 
 
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
-    """Yield the most frequent reasons why calls failed and why their outcome is unknown."""
+    """Yield a line for each of the commonest reasons for failed and for unknown outcomes."""
     for outcome in ("failed", "unknown"):
         alike = [reason for reason in reasons if reason.outcome == outcome]
         for reason in alike[:_REASONS_MAX]:
@@ -86,10 +90,10 @@ def in_rows(text: str, rows_max: int, width: int) -> str:
 def failure_lines(
     verdicts: Mapping[str, Verdict], history: History, others: str, *, width: int, rows_max: int
 ) -> list[str]:
-    """Return which rule was broken, when and where, and what proves it, in ``rows_max`` rows.
+    """Summarize the first violation (rule, time, nodes, proof) in about ``rows_max`` rows.
 
-    The lines describe the first violation; ``others`` is the command that shows the other ones.
-    Without a violation, return why the verdict is inconclusive.
+    ``others`` is the command to suggest for the full explanation.  If the verdict is not invalid,
+    return the lines of ``explanation_lines`` instead.
     """
     whole = combine(verdicts.values())
     if not isinstance(whole, Invalid):
@@ -133,10 +137,10 @@ def _moment(at: Nanos, history: History) -> str:
 
 
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
-    """Yield all violations, the first of each kind in full, and what is inconclusive.
+    """Yield lines that explain the violations and the inconclusive checks.
 
-    If there is neither, yield what each checker has judged.  The overall verdict is printed above,
-    and is not repeated.
+    The first violation of each kind is shown in full.  If all checks are valid, yield each
+    checker's note instead.  The overall verdict is left out: the caller prints it.
     """
     yield from _invalid_lines(verdicts, history)
     whole = combine(verdicts.values())
@@ -205,7 +209,7 @@ def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
 
 
 def _names_operations(details: Sequence[str]) -> bool:
-    """Return whether details begin with the operations, as ``T1 = op 17, process 3: ...``."""
+    """Return whether an anomaly's ``details`` start with a legend like ``T1 = op 17, ...``."""
     return bool(details) and details[0].startswith("T1 = op")
 
 

@@ -13,7 +13,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 def disconnection(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
-    """Say which node is silent or cannot hear a peer; return ``None`` if all are connected."""
+    """Describe the first node that is silent or cannot hear a peer; ``None`` if there is none."""
     for node in nodes:
         status = statuses.get(node)
         if status is None:
@@ -51,7 +51,10 @@ def disagreement(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -
 
 
 def _mistaken(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str:
-    """Say which nodes believe in a leader that does not lead; return "" if there are none."""
+    """Return a clause like ", but n1 believes that n0 leads", or "" if no node names a leader.
+
+    The caller has found that no node actually leads.
+    """
     for known in nodes:
         if wrong := [node for node in nodes if statuses[node].leader == known]:
             verb = "believes" if len(wrong) == 1 else "believe"
@@ -82,7 +85,7 @@ def belief(status: Status) -> str:
 
 
 def rest(status: Status) -> str:
-    """Describe a cluster at rest, given the status of any of its nodes."""
+    """Describe a settled cluster (leader, term, log length), given the status of any node."""
     last = status.last
     return (
         f"{status.leader} leads term {status.term}; all nodes have applied all {last.index:,}"

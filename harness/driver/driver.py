@@ -90,16 +90,16 @@ RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between two probes of connectivity, and between two calls that test for recovery."""
 
 PATIENCE: Final = Nanos(20_000_000_000)
-"""The default limit for recovering, for the final reads and for settling."""
+"""The default time limit for each of: recovery, the final reads, and settling."""
 
 ANSWER_MARGIN: Final = Nanos(5_000_000_000)
 """Extra time after the deadline of ``AwaitSettled``, for one last check and its result."""
 
 LATE_MAX: Final = Nanos(2_000_000_000)
-"""A fault without a duration is skipped if it would begin this much too late."""
+"""A fault without a duration is skipped if it is this many nanoseconds late, or more."""
 
 CALLS_REMEMBERED: Final = 10_000
-"""The final generator is given at most this many of the latest calls."""
+"""The number of recent calls that the driver keeps, to derive the final reads from them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -204,7 +204,7 @@ class Driver:
 
     @property
     def phase_over(self) -> Nanos:
-        """Return when the current phase ends at the latest; ``FOREVER`` if it has no limit."""
+        """Return the deadline of the current phase; ``FOREVER`` if it has none."""
         return self._phase_over
 
     @property
@@ -224,7 +224,7 @@ class Driver:
         return self._taken()
 
     def poll(self, now: Nanos) -> tuple[Effect, ...]:
-        """Return everything that is due now; the last effect is ``WaitUntil`` or ``Finished``."""
+        """Return the effects that are due now; the last one is ``WaitUntil`` or ``Finished``."""
         self._advance(now)
         if self._phase is Phase.FINISHED:
             return ()
@@ -239,7 +239,7 @@ class Driver:
         return self._taken()
 
     def completed(self, process: ProcessId, outcome: Outcome, now: Nanos) -> tuple[Effect, ...]:
-        """Take the outcome of a call.  It is ignored if it comes too late (law 4)."""
+        """Record the outcome of a call; after the call's timeout it is discarded (law 4)."""
         self._advance(now)
         waiting = self._in_flight.get(process)
         if waiting is None:
@@ -265,7 +265,7 @@ class Driver:
         return self._taken()
 
     def noted(self, text: str, now: Nanos) -> tuple[Effect, ...]:
-        """Note why a fault could not be undone."""
+        """Record that an ``Undo`` failed; ``text`` goes into the journal as a note."""
         self._fault_told(now)
         self._note(text)
         return self._taken()
@@ -279,7 +279,7 @@ class Driver:
         return self._taken()
 
     def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
-        """Record that healing is over; end each fault that is still active, with ``evidence``."""
+        """Record that healing is over; journal the end of active faults, with ``evidence``."""
         self._advance(now)
         for fault in sorted(self._faults_held):
             self._fault_ended(fault, evidence)
@@ -333,7 +333,7 @@ class Driver:
         return self._taken()
 
     def interrupt(self, reason: str, now: Nanos) -> tuple[Effect, ...]:
-        """Invoke nothing more, heal, let the calls in flight end, and finish."""
+        """End the run early: invoke no more calls, heal, wait for the calls in flight, finish."""
         self._advance(now)
         self._abandon(reason)
         return self._taken()
@@ -493,7 +493,7 @@ class Driver:
                     assert_never(step)
 
     def _try_one_call(self) -> None:
-        """Try the first final read again and again, until a call succeeds.
+        """Test for recovery by issuing the first final read, at most once per ``RETRY_INTERVAL``.
 
         The generator is not advanced, so the read is still made in the final phase.
         """

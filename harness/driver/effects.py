@@ -23,7 +23,7 @@ class WriteEvent:
 
 @dataclass(frozen=True, slots=True)
 class OpenClient:
-    """Open a client for a new process; node number ``contact`` is the first that it asks."""
+    """Open a client for a new process; ``contact`` is the index of the node to try first."""
 
     process: ProcessId
     contact: int
@@ -31,7 +31,7 @@ class OpenClient:
 
 @dataclass(frozen=True, slots=True)
 class CloseClient:
-    """Close the client of a process that is over, and abandon any call that it has in flight."""
+    """Close the client of a retired process, and abandon any call that it has in flight."""
 
     process: ProcessId
 

@@ -20,7 +20,7 @@ class CallInFlight:
 
 
 class CallsInFlight(dict[ProcessId, CallInFlight]):
-    """The calls in flight by process, each of which has at most one.
+    """A map from each process to its one call in flight.
 
     All calls have the same time-out, so they expire in the order in which they were made.
     """
@@ -35,7 +35,7 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
 
     @property
     def next_deadline(self) -> Nanos | None:
-        """Return the earliest deadline, perhaps that of a call that has returned meanwhile."""
+        """Return the earliest queued deadline, if any; its call may have returned already."""
         return self._deadlines[0][1].deadline if self._deadlines else None
 
     def overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:

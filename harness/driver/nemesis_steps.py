@@ -109,5 +109,5 @@ class NemesisSteps:
 
 
 def _told(error: BaseException) -> str:
-    """Return the text of an error, or a stand-in for a time-out, which has no text."""
+    """Return the message of ``error``, or "it took too long" if it is empty, as for a timeout."""
     return str(error) or "it took too long"

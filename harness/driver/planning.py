@@ -35,7 +35,7 @@ from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
 GRACE_MS: Final = 1000
-"""The driver's time-out is this much longer than our clients', whose errors are more specific."""
+"""Added to the driver's call timeout, so that our clients time out first, with a better error."""
 
 ALL_AT_ONCE: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
@@ -79,7 +79,10 @@ def plan_faults(
 
 
 def _kinds(config: RunOptions) -> tuple[str, ...]:
-    """Return the kinds of faults that were asked for; raise ``BadInput`` for an impossible one."""
+    """Return the requested fault kinds, with "all" expanded.
+
+    Raises ``BadInput`` for a kind that a user's own system does not support.
+    """
     suffered = _suffered(config)
     for kind in config.faults:
         if kind in KINDS and kind not in suffered:
@@ -117,7 +120,7 @@ def node_names(config: RunOptions) -> tuple[names.NodeId, ...]:
 
 
 def scheduled(config: RunOptions) -> RunOptions:
-    """Return ``config`` with the fault kinds of its schedule file, if any.
+    """Return ``config`` with ``faults`` set to the kinds in its schedule file, if it has one.
 
     The run is also lengthened if it would end before that schedule does.
 
@@ -140,7 +143,7 @@ def driver_of(
     settle_max: Nanos = PATIENCE,
     script: Script | None = None,
 ) -> Driver:
-    """Return the driver of a new run.  If there is a ``script``, clients make its calls."""
+    """Return the driver of a new run; a ``script`` replaces the workload's generator."""
     grace_ms = GRACE_MS if config.system is None else 0
     return Driver(
         DriverOptions(
@@ -171,7 +174,7 @@ def _drawn(config: RunOptions, workload: Workload) -> Generator:
 
 
 def session_timeouts(config: RunOptions) -> SessionTimeouts:
-    """Return the clients' time-outs; an attempt gets half of a call's time, to allow a retry."""
+    """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
     return SessionTimeouts(
         attempt=names.Nanos(config.operation_timeout_ms * MS // 2),
         operation=names.Nanos(config.operation_timeout_ms * MS),

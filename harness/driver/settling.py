@@ -124,7 +124,7 @@ def _of_leader(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) ->
 
 
 def _counts(record: GossipRecord | None, term: int, last: Position) -> bool:
-    """Return whether a node has reported in this term that it has the log up to ``last``."""
+    """Return whether ``record`` shows its node in ``term``, with a log that reaches ``last``."""
     return record is not None and record.term == term and record.last >= last
 
 

@@ -100,7 +100,7 @@ def checks_of(
     *,
     promises: Promises = NONE,
 ) -> dict[str, Callable[[], Verdict]]:
-    """Return, by name, a function for each check of a run; calling it computes the verdict.
+    """Return a map from check name to a function that runs the check and returns its verdict.
 
     Args:
         checkers: The checkers of the run's workload.

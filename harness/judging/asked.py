@@ -1,4 +1,4 @@
-"""Choose the checkers of a run by what its system promises, or by what the user asks of it."""
+"""Choose the checkers of a run from the guarantee that the system claims or the user requests."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ _SERIAL: Final[Mapping[str, str]] = {
     LINEARIZABLE: "strict-serializable",
     Condition.SEQUENTIAL.value: "strong-session-serializable",
 }
-"""The isolation level that is equivalent to each consistency condition of single objects."""
+"""Maps a single-object consistency condition to the equivalent isolation level of transactions."""
 
 _SINGLE: Final[Mapping[str, str]] = {
     **{model: condition for condition, model in _SERIAL.items()},
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
-"""The condition that each isolation level implies for single operations on one object."""
+"""Maps an isolation level to the condition that it implies for operations on a single object."""
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:

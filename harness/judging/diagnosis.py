@@ -1,8 +1,8 @@
 """Diagnose the cause of a violation: what a node missed, and which fault was active.
 
-Pure.  A diagnosis is only made where the traces of the nodes prove it, and it is about the same
-answer or event as the anomaly's headline.  Nodes of users' own systems write no traces; for them,
-the diagnosis says which fault came between two answers that contradict each other.
+Pure.  A diagnosis is given only if the nodes' traces prove it, and it concerns the same answer or
+event as the anomaly's headline.  A user's own system writes no traces; there, the diagnosis names
+the fault that came between two contradictory answers.
 """
 
 from __future__ import annotations
@@ -62,11 +62,14 @@ class _State:
 
 
 _STOPS: Final = frozenset({"kill", "terminate", "lose-power", "tear-log", "flip-bit"})
-"""The faults that end a node, which may lose what it had not written to its disk."""
+"""The fault kinds that end a node's process, so that it may lose data that was not on disk yet."""
 
 
 def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say how ``fault`` kept the node of ``op`` from learning of ``earlier``; "" if it did not."""
+    """Say how ``fault`` hid the op ``earlier`` from the node that served ``op``; else "".
+
+    The result is a clause such as "while it was cut off from n2".
+    """
     if not fault.began <= earlier.completed <= fault.ended or earlier.node == op.node:
         return ""
     nodes = {earlier.node, op.node}
@@ -77,7 +80,10 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
 
 
 def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say that ``fault`` ended the node of ``earlier`` before ``op`` completed; else ""."""
+    """Return a clause saying that ``fault`` stopped the node that served ``earlier``.
+
+    Return "" unless that happened between the completions of ``earlier`` and ``op``.
+    """
     is_between = earlier.completed <= fault.began <= op.completed
     has_ended = fault.kind in _STOPS and earlier.node in fault.nodes
     return "before its process was ended" if is_between and has_ended else ""
@@ -138,11 +144,11 @@ class Diagnosis:
                         self._entries.setdefault(index, entry)
 
     def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
-        """Return ``verdict`` with a diagnosis for each anomaly that has one.
+        """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
-        ``first`` is the first anomaly of the run.  Only its diagnosis may blame other nodes, an
-        earlier moment and a more exact rule, if the traces prove them.  Later anomalies may be mere
-        consequences, so they must not be dated before it.
+        ``first`` is the run's earliest anomaly.  Among anomalies that cite no operations, only
+        ``first`` may have its nodes, time and rule replaced by those of the diagnosis. The others
+        may be mere consequences of ``first``, so they must not be dated before it.
         """
         if not isinstance(verdict, Invalid):
             return verdict
@@ -160,7 +166,7 @@ class Diagnosis:
         return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
 
     def of(self, anomaly: Anomaly) -> Found:
-        """Return the diagnosis of ``anomaly``; its sentence is "" if no cause is known."""
+        """Return the diagnosis of ``anomaly``; its ``said`` is "" if no cause is known."""
         if not anomaly.evidence:
             return self._around.explain(anomaly)
         count = len(self._history.ops)
@@ -192,11 +198,11 @@ class Diagnosis:
         return self._answered(culprit, before, acts, self._repeated(anomaly, ops, acts))
 
     def _refused(self, ops: Sequence[Op], acts: Acts) -> Found:
-        """Say who told a client that an operation had failed, though others saw its effect.
+        """Name the nodes that reported a failure for an operation that took effect anyway.
 
-        The evidence of an anomaly contains a failed operation only if somebody saw its effect.
-        Only a leader can have executed it, so blame the nodes that may have been leader when the
-        request reached them. If there are none, blame all nodes that answered.
+        ``ops`` are the operations that an anomaly cites; a failed one is among them only if a
+        client saw its effect.  Only a leader can have executed it, so blame the nodes that may have
+        been leader when the request reached them, or else all nodes that answered.
         """
         for op in ops:
             answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
@@ -221,8 +227,8 @@ class Diagnosis:
     def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Found:
         """Say which node gave the impossible answer to ``culprit``, and what state it was in.
 
-        ``before`` is the log entry of the latest write in the evidence that completed before
-        ``culprit`` began.  ``repeated`` is a clause to put first, or "".
+        ``before`` is the log entry of the last write that the anomaly cites and that completed
+        before ``culprit`` began.  ``repeated`` is a clause to put first, or "".
         """
         asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
         node = self._answerer(culprit)
@@ -266,7 +272,10 @@ class Diagnosis:
         return f"its entry {entry.index} had different results on {' and '.join(found.values())}"
 
     def _executed_again(self, anomaly: Anomaly, entries: Sequence[_Entry], acts: Acts) -> Found:
-        """Say who executed the append of a repeated element again, and when; else ``NOTHING``."""
+        """Explain a duplicate list element by a node that applied the same append twice.
+
+        Return ``NOTHING`` if the anomaly is of another kind, or the traces do not show this.
+        """
         added = [entry for entry in entries if isinstance(entry.op.call, Append)]
         if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
             return NOTHING
@@ -289,7 +298,11 @@ class Diagnosis:
         )
 
     def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Found:
-        """Say who passed on the append of a repeated element under another client's name."""
+        """Explain a duplicate list element by an append forwarded under a wrong client name.
+
+        The client's retry is then not recognized as a duplicate.  Return ``NOTHING`` if the traces
+        do not show this.
+        """
         added = [op for op in ops if isinstance(op.call, Append)]
         if not anomaly.headline.startswith(REPEATED) or len(added) != 1 or self._around.shifted:
             return NOTHING
@@ -313,7 +326,7 @@ class Diagnosis:
         return NOTHING
 
     def _repeated(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> str:
-        """Say that an element appears more than once because its append was sent again; else ""."""
+        """Explain a duplicate list element by a client's retry; "" if there was no retry."""
         added = [op for op in ops if isinstance(op.call, Append)]
         if not anomaly.headline.startswith(REPEATED) or len(added) != 1:
             return ""
@@ -326,7 +339,7 @@ class Diagnosis:
         )
 
     def _disturbed(self, culprit: Op, answered: Sequence[Op], acts: Acts) -> Found | None:
-        """Say which fault came between two answers that contradict each other."""
+        """Say which fault came between two contradictory answers; ``None`` if none did."""
         latest_first = sorted(answered, key=lambda op: (op is culprit, op.completed), reverse=True)
         located = [op for op in latest_first if op.node]
         for why_of in (_why_unheard, _why_forgotten):
@@ -343,7 +356,7 @@ class Diagnosis:
         return None
 
     def _split_brain(self, fault: FaultWindow, node: str) -> str:
-        """Say that ``node`` and a node that it could not reach both accepted writes; else ""."""
+        """Say that both sides of a partition accepted writes, ``node`` among them; else ""."""
         cuts = {(link.source, link.target) for link in cuts_in(fault.detail)}
         writes = Counter(
             op.node
@@ -364,7 +377,10 @@ class Diagnosis:
         return ""
 
     def _lost(self, entry: _Entry, acts: Acts) -> Found:
-        """Say that a node applied another entry at the index of ``entry``; else ``NOTHING``."""
+        """Say that an acknowledged write was lost: a node applied another entry at its index.
+
+        Return ``NOTHING`` if no node did.
+        """
         for term, node in self._applied.get(entry.index, {}).items():
             if term != entry.term:
                 return Found(

@@ -47,7 +47,7 @@ def guarded(check: Callable[[], Verdict]) -> Verdict:
 def checks_of_journal(
     events: Sequence[Event], history: History, traces: Mapping[str, Sequence[NodeEvent]]
 ) -> dict[str, Callable[[], Verdict]]:
-    """Return, by name, the checks that every run gets besides those of its workload.
+    """Return the checks that every run gets whatever its workload, as functions keyed by name.
 
     Args:
         history: The operations and faults of ``events``.

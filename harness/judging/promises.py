@@ -1,6 +1,6 @@
-"""Derive what a simulated cluster promises about time and memory from its configuration.
+"""Derive the time and memory bounds of a simulated cluster from its configuration.
 
-Checkers are given these promises, since traces do not record them.  Pure.
+Checkers need these bounds ("promises") as input, since traces do not record them.  Pure.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 from hearsay.system_under_test.names import NodeId
 
 ROUNDS_MIN: Final = 8
-"""At least this many elections in a row are always allowed to fail."""
+"""The bound on election time allows for at least this many failed elections in a row."""
 SELDOM: Final = 1e-5
-"""The accepted probability that a correct cluster splits its votes for longer than is promised."""
+"""The accepted chance of a false alarm: split votes make a correct cluster miss its time bound."""
 BACKLOG: Final = 1_000
-"""The number of entries, or chunks of a snapshot, that a node may lack when it comes back."""
+"""The commit time bound allows a returning node to fetch this many entries or snapshot chunks."""
 ENTRY_BYTES_MIN: Final = 32
 """Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
 
@@ -90,7 +90,7 @@ def _patience(world: WorldOptions, node: NodeConfig) -> Patience | None:
 
 
 def _rounds(world: WorldOptions, node: NodeConfig) -> int | None:
-    """Return how many elections in a row may split the votes; ``None`` if any number may.
+    """Return how many consecutive split votes to tolerate; ``None`` if there is no bound.
 
     Votes are not split if the first candidate's request reaches the others before the election
     timeout of any of them ends.  That takes a round trip for the pre-vote, a disk sync for the

@@ -88,7 +88,7 @@ NOTHING_ASKED: Final = CheckOptions()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Question:
-    """The way in which a history is judged.
+    """A specification of how to judge a history: its checkers, input form and initial values.
 
     Attributes:
         name: The command-line option that selects these checkers, such as "--model register".
@@ -154,7 +154,7 @@ def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
 
 
 def _begun_with(asked: CheckOptions, question: Question) -> Question:
-    """Return the question with the initial contents that the user gave."""
+    """Return ``question`` with the objects' initial values set from ``--initial``, if given."""
     if asked.initial is None or question.name == f"--model {SEMAPHORE}":
         return question
     if asked.initial == UNKNOWN:
@@ -235,7 +235,7 @@ def _condition(
 
 
 def _each(jobs: int) -> Each:
-    """Return a function that applies a check to many keys, in ``jobs`` threads if more than one."""
+    """Return a ``map``-like function that checks keys in ``jobs`` threads; plain ``map`` for 1."""
     if jobs == 1:
         return map
 
@@ -291,7 +291,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Quest
 
 
 def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
-    """Return ``asked``, taking a missing condition or consistency model from the run's options."""
+    """Return ``asked``, with an unset condition or consistency model taken from the journal."""
     condition = asked.condition
     if condition is None and isinstance(opened.condition, str):
         condition = weaker(opened.condition)

@@ -20,16 +20,16 @@ NO_CIRCLE: Final = "a node never pulls from a node that pulls from it"
 
 
 def is_recent(at: int, since: int, until: int) -> bool:
-    """Return whether ``at`` is too late in [since, until] to expect that nodes have reacted."""
+    """Return whether ``at`` is past the middle of [since, until]: too late to expect a reaction."""
     return 2 * at > since + until
 
 
 def leaderless(
     run: Traced, nodes: tuple[str, ...], since: int, until: int, shifted: Collection[str]
 ) -> Found:
-    """Say who stood for election in [since, until], in which nobody led, and with what result.
+    """Describe the elections during the leaderless interval [since, until], and why they failed.
 
-    ``nodes`` are those that the checker suspects; the clocks of ``shifted`` nodes were wrong.
+    ``nodes`` are the nodes that the checker suspects; ``shifted`` are those with a wrong clock.
     """
     stood = {}
     for node in run.traces.keys() - shifted:
@@ -67,7 +67,7 @@ def leaderless(
 def _votes(
     run: Traced, candidates: Collection[str], since: int, until: int
 ) -> dict[tuple[int, str], set[str]]:
-    """Return the voters of each (term, candidate) whose election began in [since, until]."""
+    """Map (term, candidate) to the nodes that voted for it, for elections in [since, until]."""
     votes = {
         (vote.term, node): {node}
         for node in candidates
@@ -81,8 +81,9 @@ def _votes(
 
 
 def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, until: int) -> Found:
-    """Say why the first of ``nodes`` that lacks entries of ``leader`` did not get them.
+    """Explain why one of ``nodes`` did not catch up with the log of ``leader``.
 
+    The first lagging node is explained; if none lags, say since when they have had the whole log.
     No fault was active from ``healed`` to ``until``.
     """
     followers = [node for node in nodes if node != leader and run.life.logs.get(node)]
@@ -112,7 +113,7 @@ def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, u
 
 
 def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
-    """Say how the pulls of ``node`` failed while its log stood still, from ``since`` on."""
+    """Explain a stalled log by the repeatedly failing pulls of ``node`` in [since, until]."""
     index, term = run.last_entry(node, until)
     entry = f"entry {index} of term {term}"
     failed = run.events(node, PullFailed, since, until)
@@ -171,7 +172,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
 
 
 def circle(run: Traced, node: str, since: int, at: int) -> Found:
-    """Say that ``node`` and others pulled from each other for the last quarter of [since, at].
+    """Report a pull cycle through ``node`` that lasted for the last quarter of [since, at].
 
     Correct nodes may form such a cycle briefly, when their gossip about each other is stale.
     """

@@ -58,7 +58,7 @@ class Surroundings:
         return max(begun, key=lambda led: led.term, default=None)
 
     def faults_of(self, node: str, at: int) -> str:
-        """Say which faults kept ``node`` from working as usual, and since when; "" if none did."""
+        """Describe the cuts, pauses and clock faults that affect ``node`` at ``at``; else ""."""
         told = [
             f"{what} ({fault.kind} since {seconds(fault.began)})"
             for fault in self._faults
@@ -145,7 +145,7 @@ class Surroundings:
         return found
 
     def _held_up(self, anomaly: Anomaly, at: int) -> Found:
-        """Say why an entry did not reach the followers in time."""
+        """Explain an anomaly in which a node falls behind, or nothing is committed in time."""
         since, leader = anomaly.since or 0, self.leader(at)
         if leader and not any(f.began <= at and since < f.ended for f in self._faults):
             found = stalls.left_behind(self._run, tuple(self._traces), leader.node, since, at)
@@ -159,7 +159,7 @@ class Surroundings:
         return found if found.said else Found(pulled)
 
     def _restart(self, node: str, at: int) -> str:
-        """Say what the test had done to ``node`` before it restarted at ``at``; else ""."""
+        """Describe the faults that led up to a restart of ``node`` at ``at``; "" if unknown."""
         if not self._run.events(node, Booted, at, at):
             return ""
         lost = self._latest(Effect.FORGETS, node, at)
@@ -188,7 +188,7 @@ class Surroundings:
         return "; ".join(told)
 
     def _unelected(self, node: str, at: int) -> Found:
-        """Say that ``node`` went on leading in a later term than the one that it had won."""
+        """Report that ``node`` kept leading in a term that it never won; else ``NOTHING``."""
         won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
         term = value_at(self._life.terms.get(node, ()), at, 0)
         if not won or won[-1].term >= term or self._run.role(node, at) != "leader":

@@ -37,7 +37,7 @@ NOTHING: Final = Found()
 
 
 class Traced:
-    """The events of every node, on one clock, and the summary of them (``life``)."""
+    """The traces of all nodes, on one clock; ``life`` has their roles, terms and logs over time."""
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
         self.traces = traces
@@ -49,7 +49,7 @@ class Traced:
         return [e for e in trace if isinstance(e, kind) and since <= e.at <= until]
 
     def before(self, node: str, event: NodeEvent) -> Sequence[NodeEvent]:
-        """Return the events of ``node`` that precede ``event``, even at the same time."""
+        """Return the part of the trace of ``node`` before ``event``, by position, not by time."""
         trace = self.traces[node]
         return trace[: next(place for place, each in enumerate(trace) if each is event)]
 
@@ -65,14 +65,14 @@ class Traced:
         return value_at(self.life.roles.get(node, ()), at, "")
 
     def log(self, node: str, at: int) -> dict[int, int]:
-        """Return the log of ``node`` at a moment, as ``log_after`` does."""
+        """Return the log of ``node`` at time ``at``, as a map from entry index to term."""
         return log_after(event for event in self.traces.get(node, ()) if event.at <= at)
 
 
 def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
-    """Return the term of each entry, by index, in the log of a node after its ``events``.
+    """Replay one node's trace ``events``, and return its log as a map from entry index to term.
 
-    Entries that the node only got inside a snapshot are left out, except the last of them.
+    Of the entries that the node received only inside a snapshot, just the last one is included.
     """
     log: dict[int, int] = {}
     for event in events:

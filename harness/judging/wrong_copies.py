@@ -1,4 +1,4 @@
-"""Find who made a node's log, commit point, voters or snapshot go wrong.
+"""Find the node that is to blame for a wrong log, commit point, voter set or snapshot.
 
 The node on which a violation shows has often only copied bad data from another node.  Each function
 returns ``NOTHING`` unless the traces prove its diagnosis.
@@ -32,7 +32,7 @@ VOTERS: Final = "a node counts the voters that its log names, also after a resta
 
 
 def wrong_commit(run: Traced, node: str, at: int) -> Found:
-    """Say how the follower ``node`` came to commit, at ``at``, what no leader has committed."""
+    """Explain why the follower ``node`` committed an entry, at ``at``, that no leader committed."""
     commits = run.events(node, Committed, at, at)
     if not commits or any(each.leader_term is not None for each in commits):
         return NOTHING
@@ -85,7 +85,7 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Found:
-    """Say which restart or snapshot gave one of ``nodes`` voters that differ from its log's."""
+    """Find the restart or snapshot after which a node's voter set disagreed with its own log."""
     named = {
         (entry.index, entry.term): change.voters
         for trace in run.traces.values()
@@ -120,7 +120,10 @@ def _voters_from(
     *,
     are_new: bool,
 ) -> Found:
-    """Say how ``node`` came to count ``voters`` after ``event``, and blame who chose them."""
+    """Say how a restart or snapshot (``event``) left ``node`` with the wrong ``voters``.
+
+    ``are_new`` is true if the snapshot changed the voters; then the node that took it is blamed.
+    """
     wrong, when = f"the voters {', '.join(voters)}", f"at {seconds(event.at)}"
     if isinstance(event, Booted):
         index = event.snapshot_index
@@ -138,7 +141,10 @@ def _voters_from(
 
 
 def odd_snapshot(run: Traced, node: str, at: int) -> Found:
-    """Name the one node that disagrees with the rest on the snapshot ``node`` took at ``at``."""
+    """Name the one node whose snapshot differs from the others' for the same log.
+
+    The snapshots compared are those of the log position at which ``node`` took one at ``at``.
+    """
     for own in run.events(node, SnapshotTaken, at, at)[:1]:
         takers: dict[int, set[str]] = {}
         for other in run.traces:
@@ -160,7 +166,7 @@ def _appended(run: Traced, node: str, index: int, term: int) -> list[Appended]:
 
 
 def _source_of(run: Traced, node: str, event: NodeEvent) -> str:
-    """Return the node from which ``node`` got ``event``; "" if it led, or pulled from nobody."""
+    """Return the sync source of ``node`` at ``event``; "" if it was leader or had no source."""
     if run.role(node, event.at) == "leader":
         return ""
     chosen = [each.source for each in run.before(node, event) if isinstance(each, SourceChosen)]

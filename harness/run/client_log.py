@@ -39,10 +39,10 @@ class Attempt(msgspec.Struct, kw_only=True):
 
 
 class ClientLog:
-    """Writes attempts as they end.
+    """A writer that appends each finished ``Attempt`` to ``clients.jsonl``.
 
-    Errors never reach the operations: the last lines are lost if the process dies, and all further
-    lines if the disk is full.
+    A write error never affects the run: the log just stops, for example when the disk is full.
+    Writes are buffered, so the last lines are lost if the process dies.
     """
 
     def __init__(self, path: Path) -> None:
@@ -51,7 +51,7 @@ class ClientLog:
         self._is_open = True
 
     def ended(self, message: Message, sent: int, now: int, came: Message | str) -> None:
-        """Write one attempt; ``came`` is the answer to ``message``, or why there is none."""
+        """Record the request ``message``; ``came`` is its reply, or the reason why none arrived."""
         if not self._is_open:
             return
         node = message.target
@@ -72,7 +72,7 @@ class ClientLog:
 
 
 def read_attempts(path: Path, clock_origin_ns: int) -> list[Attempt]:
-    """Read all attempts, with times on the clock of the journal; none if there is no file.
+    """Read all attempts, converting their times to the journal's clock; [] if there is no file.
 
     A last line that is incomplete is ignored.
     """
@@ -88,7 +88,7 @@ def read_attempts(path: Path, clock_origin_ns: int) -> list[Attempt]:
 
 
 def answer_of(message: Message) -> str:
-    """Describe an answer in words that can follow the name of its node."""
+    """Describe a node's reply as a verb phrase, such as "refused: ..." or "answered"."""
     match message.body:
         case NotLeader(leader=None):
             return "does not lead, and knows no leader"
@@ -103,7 +103,7 @@ def answer_of(message: Message) -> str:
 
 
 def by_operation(history: History, attempts: Iterable[Attempt]) -> dict[int, list[Attempt]]:
-    """Return the attempts of each operation in order of time; ``attempts`` may be in any order."""
+    """Group ``attempts`` by the index of their operation; each list is sorted by send time."""
     of_client: dict[str, list[Attempt]] = {}
     for attempt in sorted(attempts, key=lambda each: each.departed):
         of_client.setdefault(attempt.client, []).append(attempt)

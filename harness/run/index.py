@@ -1,8 +1,9 @@
-"""A SQLite table of the run store, in which hundreds of thousands of runs can be searched.
+"""A SQLite index of the run store, for searching hundreds of thousands of runs.
 
-The run directories are the only source, and only ``refresh`` writes the table.  So code that makes,
-judges or deletes runs can ignore the table, and it can be deleted at any time.  A folder is read
-again only if its modification time has changed; ``RunStore.judged`` changes that on purpose.
+The run directories are the source of truth; the table is a cache that ``refresh`` updates.  So code
+that makes, judges or deletes runs can ignore the table, and it can be deleted at any time. A
+*folder* holds the runs of one workload.  It is scanned again only if its modification time has
+changed, which is why ``RunStore.judged`` touches it.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ WORDS: Final = ("valid", "invalid", "inconclusive", NOT_JUDGED, UNREADABLE)
 """The possible values of ``RunSummary.verdict``."""
 
 _RACY_NS: Final = 2_000_000_000
-"""A folder that changed this recently may change again without a new modification time."""
+"""A folder's mtime is not trusted if it is this recent: a second change might not alter it."""
 
 _BLOCK: Final = 512
 """The unit of ``st_blocks``, in bytes."""
@@ -134,7 +135,7 @@ create index run_campaign on run (campaign, started) where campaign != '';
 
 
 class RunIndex:
-    """The table of one store.  Searches see the runs as they were at the last ``refresh``."""
+    """The index of one run store.  Searches see the runs as they were at the last ``refresh``."""
 
     def __init__(self, root: Path) -> None:
         self._root = root
@@ -176,7 +177,7 @@ class RunIndex:
         return int(self._database.execute("select sum(size) from run").fetchone()[0] or 0)
 
     def values(self, column: str) -> tuple[str, ...]:
-        """Return all values of "workload", "bug" or "campaign", in alphabetical order."""
+        """Return the distinct non-empty values of ``column``: workload, bug or campaign, sorted."""
         assert column in {"workload", "bug", "campaign"}, column
         query = f"select distinct {column} from run where {column} != '' order by 1"  # noqa: S608
         return tuple(str(row[0]) for row in self._database.execute(query))
@@ -222,7 +223,7 @@ class RunIndex:
         return changed + self._follow_unjudged()
 
     def _follow(self, folder: str) -> tuple[int, bool]:
-        """Update the rows of a folder; return how many changed, and whether it holds only runs."""
+        """Update the index for one folder; return (rows changed, whether every entry is a run)."""
         known, complete, changed = self._rows_of(folder), True, 0
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
@@ -236,10 +237,10 @@ class RunIndex:
         return changed + self._read(fresh), complete
 
     def _follow_unjudged(self) -> int:
-        """Read the runs that had no verdict when they were last read, but have one now.
+        """Read again the runs indexed without a verdict but have one now; return their number.
 
-        Their folder's modification time may be unchanged: the process may have ended before
-        ``RunStore.judged``.
+        The folder's modification time may not reveal them: the judging process may have died before
+        it called ``RunStore.judged``.
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]
@@ -265,7 +266,7 @@ class RunIndex:
 
 
 def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -> list[RunSummary]:
-    """Return the newest runs of the store at ``root`` that match, as they are now."""
+    """Update the index of the store at ``root``, and return the matching runs, newest first."""
     with closing(RunIndex(root)) as index:
         index.refresh()
         return index.search(which, limit=limit)
@@ -390,9 +391,9 @@ def _found(checkers: tuple[_Checked, ...]) -> tuple[str, ...]:
 
 
 def _stored(value: object) -> object:
-    """Store a tuple as text with a newline before, between and after its parts.
+    """Convert a field to its SQLite value: a tuple becomes text, other values stay as they are.
 
-    So ``instr`` finds a part only as a whole.
+    Each element gets a newline on both sides, so that SQL's ``instr`` can match whole elements.
     """
     return "\n".join(("", *map(str, value), "")) if isinstance(value, tuple) else value
 

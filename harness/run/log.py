@@ -1,4 +1,4 @@
-"""Merge everything that a run recorded by time: operations, faults, traces and node logs."""
+"""Merge a run's operations, faults, traces and node logs into one log, ordered by time."""
 
 from __future__ import annotations
 
@@ -54,7 +54,10 @@ class LogLine:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunLog:
-    """All lines of a run; ``untimed`` counts the lines in each node's log that lack a time."""
+    """The merged log of a run.
+
+    ``untimed`` counts, for each node's log file, the lines left out because they have no timestamp.
+    """
 
     lines: Sequence[LogLine]
     untimed: Mapping[Path, int]

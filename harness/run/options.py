@@ -20,9 +20,9 @@ ALL: Final = "all"
 """The value of ``--faults`` that stands for every kind that the system supports."""
 
 GivenOptions: TypeAlias = Mapping[str, Any]
-"""The options that somebody has set, by their field of ``RunOptions``.
+"""The options that the user has set explicitly, keyed by field name of ``RunOptions``.
 
-Options that are missing have the defaults of a live run; a simulated run draws them from its seed.
+For a missing option, a live run uses the default, and a simulated run draws a value from its seed.
 """
 
 
@@ -53,12 +53,12 @@ class RunOption:
 
     @property
     def identifier(self) -> str:
-        """Return its name in Python and TOML."""
+        """Return the option's name as written in Python and TOML, with underscores."""
         return self.name.replace("-", "_")
 
     @property
     def spellings(self) -> tuple[str, ...]:
-        """Return all its names in Python and TOML."""
+        """Return every name accepted in Python and TOML: ``identifier``, and ``plural`` if any."""
         return (self.identifier, self.plural) if self.plural else (self.identifier,)
 
     @property
@@ -82,7 +82,7 @@ class RunOption:
 
 
 class RunOptions(Struct, frozen=True, kw_only=True):
-    """The options of a run.  They and the seed fix the plan of a live run, not its timing."""
+    """The options of a run.  For a live run they fix the calls and faults, but not the timing."""
 
     workload: Annotated[
         str,
@@ -190,17 +190,17 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     This lets a search redraw one stream and keep the others.
     """
     branches: dict[int, int] = {}
-    """Maps moments of a simulated run, in nanoseconds, to the seed of all streams from then on.
+    """Seed changes in a simulated run: maps a time (ns) to the seed of all streams from then on.
 
-    Until the first such moment, the run is the same as without branches.
+    Before the earliest of these times, the run is identical to one without branches.
     """
 
     def stream(self, *path: str) -> random.Random:
-        """Return the random numbers for one purpose, independent of those for any other."""
+        """Return the independent random generator named by ``path``, such as ("workload",)."""
         return derive(self.reseeded.get("/".join(path), self.seed), *path)
 
     def command(self) -> str:
-        """Return the command that repeats this plan, without options that have their default."""
+        """Return the ``hearsay run`` command for these options, omitting default values."""
         chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
         given = {option.field: value for option, value in chosen if value != option.default}
         if self.system is not None:  # A system may have other defaults than Hearsay.
@@ -247,7 +247,7 @@ def as_arguments(given: GivenOptions) -> Iterator[str]:
 
 
 def shown(chosen: RunOptions) -> dict[str, str]:
-    """Return the options of a run as pages show them: name and value with unit."""
+    """Return the options for display on HTML pages, as a map from name to value with unit."""
     values = ((option, getattr(chosen, option.field)) for option in OPTIONS.values())
     return {
         option.name: option.typed(value) + option.unit

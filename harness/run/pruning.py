@@ -17,7 +17,7 @@ LARGE: Final = 10 * GIB
 """Once the store reaches this size, the user is told how to delete runs."""
 
 ABANDONED_S: Final = 24 * 3600
-"""A run without a verdict counts as under way until its files have not changed for this long."""
+"""Seconds without a file change after which a run that has no verdict counts as abandoned."""
 
 
 def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list[RunSummary]:

@@ -27,7 +27,7 @@ def as_of(schema_version: int, config: RunOptions) -> RunOptions:
 
 
 class Script(Struct, frozen=True, kw_only=True):
-    """Calls that clients make instead of those of their workload; shrunk runs have one.
+    """A fixed list of calls that replaces the workload's generator; shrunk runs have one.
 
     Attributes:
         calls: Calls of the main phase, in order of time.

@@ -27,7 +27,7 @@ READS: Final = tuple(consistency.value for consistency in Consistency)
 
 
 def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of ``RunOptions`` that ``typed`` sets.
+    """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
 
     Args:
         typed: Values by the option's name in Python; ``None`` means that an option is not set.  An
@@ -78,10 +78,10 @@ def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
 
 
 def _kinds(text: str) -> list[str]:
-    """Return the kinds of faults that ``text`` lists.
+    """Parse a comma-separated list of fault kinds; "none" gives an empty list.
 
-    An empty list is refused: it probably comes from an unset variable, and would switch off all
-    faults.
+    Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
+    off all faults.
     """
     kinds = [kind for part in text.split(",") if (kind := part.strip())]
     if not kinds:
@@ -107,9 +107,9 @@ def _named_values(texts: Iterable[str]) -> dict[str, str]:
 
 
 def settings_of(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
-    """Parse "NAME=VALUE" options for the workload ``name``, or for any workload.
+    """Parse "NAME=VALUE" options of the workload ``name``, or of any workload if it is ``None``.
 
-    Raises ``BadInput`` if one is wrong.
+    Raises ``BadInput`` if an option is wrong.
     """
     with _named():
         return settings(name, texts)
@@ -138,7 +138,7 @@ def check_options(chosen: RunOptions) -> None:
 
 
 def _check_own_system(chosen: RunOptions) -> None:
-    """Raise ``BadInput`` if an option is set that only Hearsay's own cluster has."""
+    """Raise ``BadInput`` if a run of a user's system sets an option meant for Hearsay's cluster."""
     ours = {
         "--bug": chosen.bug is not None,
         "--tls": chosen.tls,
@@ -162,7 +162,7 @@ def workload_of(chosen: RunOptions) -> Workload:
 
 
 def clients_of(chosen: RunOptions) -> ClientOptions:
-    """Return how clients behave; raise ``BadInput`` if an option of theirs is out of range."""
+    """Return the client settings of a run; raise ``BadInput`` if one is out of range."""
     with _named():
         return clients(chosen.options)
 
@@ -181,7 +181,7 @@ def opening_of(chosen: RunOptions, schedule: Schedule) -> Opened:
 
 @contextmanager
 def _named() -> Iterator[None]:
-    """Turn errors of workloads into ``BadInput`` that names the option to blame."""
+    """Turn an unknown workload or a bad workload option into ``BadInput``, naming the flag."""
     try:
         yield
     except UnknownWorkload as error:

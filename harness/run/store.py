@@ -73,7 +73,7 @@ class RunDirectory:
 
     @property
     def shrunk(self) -> Path:
-        """Return the file of a shrunk run with its steps (see ``shrinking/regression.py``)."""
+        """Return the path of the steps of a shrunk run (see ``shrinking/regression.py``)."""
         return self.path / "shrunk.json"
 
     @property
@@ -90,12 +90,12 @@ class RunDirectory:
         return self.path / "traces.json"
 
     def traces(self) -> dict[str, Path]:
-        """Return the trace files by node, of all nodes that left one."""
+        """Return the path of each node's trace file, omitting nodes that wrote none."""
         found = sorted(self.nodes.glob("*/trace.jsonl"))
         return {path.parent.name: path for path in found}
 
     def files(self) -> Iterator[os.stat_result]:
-        """Yield the status of every file; leave out files that a running node deletes meanwhile."""
+        """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""
         for folder, _, names in os.walk(self.path):
             for name in names:
                 with suppress(FileNotFoundError):
@@ -185,7 +185,10 @@ class RunStore:
         return moved
 
     def forget(self, run: RunDirectory) -> None:
-        """Delete a run.  Point links to it at the newest remaining run, if there is one."""
+        """Delete a run; if ``latest`` or ``latest-failed`` pointed to it, move the link.
+
+        The link then points to the newest remaining run, or the newest failed run, if there is one.
+        """
         shutil.rmtree(run.path, ignore_errors=True)
         for name in (LATEST, LATEST_FAILED):
             link = self.root / name
@@ -197,9 +200,10 @@ class RunStore:
                     self._link(name, newest)
 
     def judged(self, run: RunDirectory, verdict: Verdict) -> None:
-        """Note that a run was judged.
+        """Update the store after ``run`` was judged.
 
-        Lets the index read the run again, and links ``latest-failed`` to it if it is not valid.
+        Point ``latest-failed`` at the run unless it is valid, and touch its parent directory so
+        that the index reads it again.
         """
         is_here = run.path.resolve().is_relative_to(self.root.resolve())
         if is_here and not isinstance(verdict, Valid):

@@ -28,7 +28,7 @@ class TomlFile:
             raise BadInput(f"{path}: not UTF-8: {error}") from error
 
     def decoded(self, kind: type[Value]) -> Value:
-        """Return the contents as a ``kind``; raise ``BadInput`` if they are malformed."""
+        """Decode the file as the type ``kind``; raise ``BadInput`` if it is malformed."""
         try:
             return msgspec.convert(parse(self.text), kind, str_keys=True)
         except MalformedToml as error:

@@ -26,11 +26,14 @@ from hearsay.harness.files import read_json
 SCHEMA_VERSION: Final = 1
 
 UNCOUNTED: Final = Observations(used=1, what="observations that an older version did not count")
-"""The observations of a valid verdict in an old file, which does not say how many there were."""
+"""A placeholder for the ``Observations`` of a valid verdict in old files, which have no count."""
 
 
 class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One checker's verdict; ``used``, ``what`` and ``left_out`` are its observations if valid."""
+    """One checker's verdict as stored in the file.
+
+    For a valid verdict, ``used``, ``what`` and ``left_out`` hold the fields of ``Observations``.
+    """
 
     checker: str
     verdict: str

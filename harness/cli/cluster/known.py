@@ -35,7 +35,10 @@ def known_cluster(configuration: Path | None, data: Path) -> Configuration:
 
 
 def secured(known: Configuration, *newcomers: str) -> Security | None:
-    """Create missing certificates; return the clients' TLS settings, or ``None`` without TLS."""
+    """Create missing certificates, including for the nodes ``newcomers``, if TLS is on.
+
+    Return the clients' TLS settings, or ``None`` if the cluster does not use TLS.
+    """
     if known.tls is None:
         return None
     served = filter(None, (known.gateway, *known.metrics.values()))
@@ -44,7 +47,7 @@ def secured(known: Configuration, *newcomers: str) -> Security | None:
 
 @contextmanager
 def as_command_errors() -> Iterator[None]:
-    """Turn the errors of a cluster into the errors of a command."""
+    """Convert ``ConfigurationError`` to ``BadInput``, ``LiveError`` to ``EnvironmentFailure``."""
     try:
         yield
     except ConfigurationError as error:

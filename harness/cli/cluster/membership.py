@@ -106,11 +106,11 @@ def _conclude(answer: Results | Unavailable | Lost, success: str) -> ExitCode:
 def _newcomer(
     node: NodeId, known: Configuration, data: Path, address: str, metrics: str
 ) -> NodeSpec:
-    """Return the specification with which to start ``node``, which is being added to the cluster.
+    """Return the ``NodeSpec`` for starting ``node``, which is being added to the cluster.
 
-    A node that ran before keeps its address. Otherwise it gets the one in the configuration or, if
-    there is none, ``address``. If the other nodes serve metrics, so does this one, at an address
-    chosen in the same way.
+    A node that ran before keeps its addresses.  A new node uses those in the configuration
+    ``known``, and falls back to ``address`` and ``metrics``.  It serves metrics only if the
+    configuration has metrics addresses.
     """
     earlier = data / node / FILE_NAME
     address = known.addresses.get(node, address)
@@ -185,7 +185,10 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
 
 
 async def _refuse_a_lost_disk(node: NodeId, administrator: Administrator) -> None:
-    """Refuse to start a member that lost its data and so forgot its votes (PROTOCOL D12)."""
+    """Raise ``BadInput`` if ``node``, which has no data on disk, is already a member.
+
+    Such a node has forgotten its votes, so it must not start (PROTOCOL D12).
+    """
     if node in (await administrator.membership(ASK_TIMEOUT_S)).members:
         raise BadInput(
             f"{node} is a member, but its data are lost; remove it first:"

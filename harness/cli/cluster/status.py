@@ -85,7 +85,7 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
 
 
 async def has_held_an_election(configuration: Configuration) -> bool:
-    """Return whether any node answers that it has entered a term."""
+    """Return whether any node reports a term above 0."""
     security = security_of(configuration, CLIENTS)
     connections = Connections(configuration.addresses, configuration.cluster, security)
     try:
@@ -132,8 +132,8 @@ async def _ask(connections: Connections, node: NodeId, request: RequestId) -> St
 def status_table(statuses: Statuses) -> Table:
     """Return a table with one row for each node.
 
-    The lag of a node is the number of entries that the longest log has and the node has not
-    applied.  Learners and removed nodes are marked according to the node with that log.
+    A node's lag is the last index of the longest log minus the node's applied index.  Learners and
+    removed nodes are marked according to the membership known to the node with the newest log.
     """
     # Without a box ten columns fit into 80 characters.
     table = Table(box=None, padding=(0, 2, 0, 0))
@@ -177,7 +177,7 @@ def as_json_line(statuses: Statuses) -> str:
 
 
 def _named(value: object) -> object:
-    """Convert ``value`` to plain data, in which positions have their field names, too."""
+    """Convert ``value`` to JSON-ready data; a ``Position`` becomes a dict rather than a list."""
     match value:
         case msgspec.Struct():
             return {name: _named(part) for name, part in msgspec.structs.asdict(value).items()}

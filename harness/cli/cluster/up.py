@@ -44,7 +44,7 @@ def up(
     tls: bool = False,
     rebuild: bool = False,
 ) -> ExitCode:
-    """Run a cluster until Ctrl-C; its configuration file in ``data`` has all addresses.
+    """Run a cluster until Ctrl-C, and write its configuration file into ``data``.
 
     If ``rebuild`` is set, nodes whose data are lost or damaged are rebuilt from the others.
 
@@ -83,8 +83,8 @@ def up(
 def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool) -> ExitCode:
     """Run one node until Ctrl-C.  Raises the same errors as ``up``.
 
-    A node without data may have voted before it lost them (PROTOCOL rule 12).  So if the others
-    have already held an election, it does not vote until it has caught up with them.
+    A node with no data may have lost its disk, and with it a vote that it cast (PROTOCOL rule 12).
+    So if the other nodes have already held an election, it catches up before it votes.
     """
     with writing(data), as_command_errors():
         known, node = known_cluster(configuration, data), NodeId(name)
@@ -133,7 +133,10 @@ def _secure(known: Configuration) -> None:
 
 
 def _mark(data: Path, node: NodeId) -> Path:
-    """Return the file that says that ``node`` has run; it outlives the node's directory."""
+    """Return the path of the marker file that records that ``node`` has run before.
+
+    It lies outside the node's directory, so it survives the loss of that directory.
+    """
     return data / f".{node}.started"
 
 
@@ -146,7 +149,7 @@ async def _serve(
     rebuild: bool = False,
     with_gateway: bool = False,
 ) -> ExitCode:
-    """Run some parts of a cluster until Ctrl-C, or until all of them have died."""
+    """Run ``nodes``, and the gateway if requested, until Ctrl-C or until all have died."""
     console = Terminal()
     stop = asyncio.Event()
     alive = len(nodes) + with_gateway

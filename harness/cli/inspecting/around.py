@@ -1,4 +1,4 @@
-"""Find the part of a run that ``--around`` means: an operation, or the failure of the run."""
+"""Find the time window that ``--around`` selects: around an operation or the run's failure."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' sh
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
-    """The interval from ``begin`` to ``end``, in nanoseconds, and the operations of interest."""
+    """A time window of a run, in nanoseconds, and the indices of the operations to highlight."""
 
     begin: float
     end: float
     ops: frozenset[int]
 
     def shows(self, op: Op) -> bool:
-        """Return whether ``op`` is of interest, or was called or answered in the interval."""
+        """Return whether ``op`` is one of ``ops``, or overlaps the window."""
         ended = op.invoked if op.completed == FOREVER else op.completed
         return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
 
@@ -34,7 +34,7 @@ class Part:
 def part_around(
     around: str | None, within_ms: float, run: RunDirectory | None, history: History
 ) -> Part | None:
-    """Return the part of a run that ``around`` means, with ``within_ms`` before and after it.
+    """Return the window that the ``--around`` value selects, widened by ``within_ms`` each way.
 
     If ``around`` is ``None``, return the part around the run's failure, or ``None`` if the run did
     not fail.
@@ -65,7 +65,7 @@ def part_around(
 def _part(
     history: History, ops: frozenset[int], op: int | None, at: int | None, within_ms: float
 ) -> Part | None:
-    """Return the part around the operation ``op`` and the time ``at``; ``None`` without either."""
+    """Return the window that covers operation ``op`` and time ``at``; ``None`` without either."""
     times = [] if at is None else [at]
     if op is not None:
         times += [history.op(op).invoked, _end(history, op)]

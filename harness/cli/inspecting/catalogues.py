@@ -23,7 +23,7 @@ from hearsay.workloads.catalogue import WORKLOADS, about, options, workload
 from hearsay.workloads.options import Option
 
 FIVE: Final = tuple(NodeId(f"n{number}") for number in range(5))
-"""A cluster large enough for every variant of every kind of fault."""
+"""Node names of a five-node cluster, which is large enough for every variant of every fault."""
 
 
 def show_workloads(name: str | None, *, as_json: bool) -> ExitCode:

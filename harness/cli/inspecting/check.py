@@ -49,7 +49,10 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call, describe_key, describe_value
 
 OPTIONS_FOR_RUNS: Final = ("--seconds", "--json", "--store", "--report")
-"""The options that also apply to runs.  ``--report`` is harmless: every run has a report."""
+"""The options of ``check`` that are allowed when the target is a stored run, not a file.
+
+``--report`` has no effect there: every run gets a report.
+"""
 
 
 class _Renamed(dict[str, str]):
@@ -87,7 +90,7 @@ class FileOptions:
     typed: tuple[str, ...] = ()
 
     def require_none(self, target: str) -> None:
-        """Raise ``BadInput`` if ``target`` is not a file, but an option for files was typed."""
+        """Raise ``BadInput`` if an option for files was typed; call this for non-file targets."""
         if foreign := [option for option in self.typed if option not in OPTIONS_FOR_RUNS]:
             raise BadInput(
                 f"{foreign[0]}: needs a file, and there is no file {target}; a run is judged by its"
@@ -109,7 +112,7 @@ def check_target(
 
 
 def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: bool) -> ExitCode:
-    """Judge a history file.  Keys that are searched at the same time share the memory.
+    """Judge a history file, dividing the memory budget among the parallel jobs.
 
     Raises:
         BadInput: An option is wrong, or the file has calls that its model or workload does not
@@ -230,7 +233,7 @@ def _verdicts(
 
 
 def _only_initial(history: History, question: Question) -> str:
-    """Return why the history observes nothing beyond its initial contents; "" if it does."""
+    """Return why there is nothing to check beyond the initial values; "" if there is something."""
     if not history.observations():
         return "no operation saw anything, except for the contents that --initial gives"
     if question.is_initial_seen and tells_only_beginning(history):
@@ -239,7 +242,11 @@ def _only_initial(history: History, question: Question) -> str:
 
 
 def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], explain: str) -> None:
-    """Print the verdict and ``last``; cut a long explanation to one screen of a terminal."""
+    """Print the verdict, its explanation, and then the lines in ``last``.
+
+    If ``explain`` names a command that prints the full explanation, cut the output to one screen of
+    a terminal.
+    """
     verdict = combine(verdicts.values())
     console = Terminal()
     width = screen_width(console)
@@ -264,7 +271,7 @@ def _remarks(
 
 
 def _beginning_hint(history: History) -> str:
-    """Return a hint to use ``--initial`` if a value was read that nobody wrote, else nothing."""
+    """Return a hint to use ``--initial`` if a key had a value before any write; else ""."""
     seen = first_seen(history, untouched=True)
     if not seen:
         return ""
@@ -277,7 +284,7 @@ def _beginning_hint(history: History) -> str:
 
 
 def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
-    """Return whether every value read came from a transaction rather than the initial contents.
+    """Return whether the history has transactions, and none read a value that nobody wrote.
 
     This relies on the verdicts, because many files do not list transactions in order of time.
     """

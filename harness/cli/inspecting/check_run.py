@@ -14,7 +14,7 @@ from hearsay.harness.run.verdict_file import encode_verdicts
 
 
 def check_run(name: str, store: Path, budget: Budget, *, as_json: bool) -> ExitCode:
-    """Judge a run again.  Store the new verdict, unless it is only printed as JSON."""
+    """Judge a run again and store the new verdict; with ``as_json``, only print it."""
     runs = RunStore(store)
     run = runs.find(name)
     analysis = analyze(run, budget)

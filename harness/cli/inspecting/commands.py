@@ -110,7 +110,7 @@ def check(
 
 
 def _typed(context: typer.Context) -> tuple[str, ...]:
-    """Return the names of the options that the user typed, even with their default value."""
+    """Return the options that the user typed, including those given their default value."""
     return tuple(
         parameter.opts[0]
         for parameter in context.command.params

@@ -26,14 +26,17 @@ from hearsay.harness.wall_clock import deadline_after
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 
 CHECK_SECONDS: Final = 60.0
-"""The time limit for finding violations; the messages nearest to them are exported."""
+"""The time limit for checking a run for ShiViz, whose export keeps the messages near violations."""
 
 STANDARD_OUTPUT: Final = "-"
 
 Write: TypeAlias = Callable[[TextIO, Path], None]
 """A function that writes an export to an open text file or, for binary formats, to its path."""
 Prepare: TypeAlias = Callable[[LoadedHistory], Write]
-"""A function that converts a source, raising any error before a file is created."""
+"""A function that validates and converts a history, and returns the ``Write`` for it.
+
+It runs before the output file is created, so an error leaves no file behind.
+"""
 
 
 def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCode:
@@ -58,7 +61,7 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
 
 
 def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Prepare:
-    """Return the ``Prepare`` of a text format: it writes each piece from ``make``, then ``end``."""
+    """Build the ``Prepare`` of a text format; each string from ``make`` is followed by ``end``."""
 
     def prepare(source: LoadedHistory) -> Write:
         pieces = make(source)
@@ -106,4 +109,4 @@ FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
     "parquet": ("parquet", _parquet),
     "dot": ("dot", _text(_dot)),
 }
-"""The suffix of each format's files, and the function that prepares them."""
+"""Maps each format name to its file suffix and its ``Prepare`` function."""

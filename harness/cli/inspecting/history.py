@@ -36,7 +36,7 @@ COLOURS: Final = {Ok: "", Failed: "dim", Indeterminate: "yellow"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HistoryOptions:
-    """The options of ``hearsay history`` as they were typed; an empty one selects everything."""
+    """The options of ``hearsay history`` as typed; a filter that is unset matches everything."""
 
     keys: tuple[str, ...] = ()
     processes: tuple[int, ...] = ()

@@ -31,7 +31,7 @@ COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogSelection:
-    """The options of ``hearsay log`` as they were typed; an empty one selects everything."""
+    """The options of ``hearsay log`` as typed; a filter that is unset matches everything."""
 
     around: str | None
     within_ms: float

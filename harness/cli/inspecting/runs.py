@@ -115,7 +115,7 @@ def _begins_a_time(text: str) -> bool:
 
 
 def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
-    """Print the selected runs, or those that were deleted, oldest first.
+    """List the selected runs, oldest first; with ``--prune``, delete them instead.
 
     Return 0, because nothing is judged.
 
@@ -148,7 +148,10 @@ def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
 
 
 def _require_names(which: RunFilter, index: RunIndex) -> None:
-    """Raise ``BadInput`` if a filter has a name that neither Hearsay nor a stored run knows."""
+    """Raise ``BadInput`` if a filter names an unknown workload, fault, bug or campaign.
+
+    A name counts as known if Hearsay defines it or a stored run uses it.
+    """
     workload, fault, bug, campaign = which.workload, which.fault, which.bug, which.campaign
     if workload and workload not in WORKLOADS and not index.count(RunFilter(workload=workload)):
         raise BadInput(f"--workload: {not_one_of(workload, WORKLOADS)}")

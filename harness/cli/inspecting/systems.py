@@ -19,7 +19,7 @@ from hearsay.harness.systems.own.user_code import BUNDLED
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """The description of a system that its file gives.
+    """The description of a bundled system, as read from its Python file.
 
     Attributes:
         name: The name for ``--system``.
@@ -95,7 +95,7 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
 
 
 def copy_system(name: str | None, to: Path) -> ExitCode:
-    """Write the file of the system ``name`` to ``to``.
+    """Copy the source file of the bundled system ``name`` to the path ``to``.
 
     Raises:
         BadInput: No system has that name, or there is such a file already.

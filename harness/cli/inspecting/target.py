@@ -9,7 +9,7 @@ from hearsay.histories.formats.source import file_of
 
 
 def history_file(target: str, store: Path) -> Path | None:
-    """Return the history file that ``target`` means, or ``None`` if it can only mean a run.
+    """Return the history file that ``target`` names, or ``None`` if it must be a run.
 
     A directory means the history in it, unless it is a run, or the store has a run of that name.
 

@@ -124,7 +124,10 @@ def _workers(
 def _conclude(
     directory: CampaignDirectory, record: CampaignRecord, conductor: Conductor, ending: Ending
 ) -> Summary:
-    """Write the page, the JUnit file and, to mark the campaign as finished, ``summary.json``."""
+    """Write the HTML page, the JUnit file and ``summary.json``; return the summary.
+
+    ``summary.json`` is written last, because it can mark the campaign as finished.
+    """
     summary = summarize(
         directory.name,
         record,
@@ -248,7 +251,7 @@ def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> No
 
 
 def _group_lines(group: FailureGroup) -> list[str]:
-    """Return the title of a group, what happened, the steps that lead to it, and its command."""
+    """Return the lines for a failure group: title, verdict, shrunk steps and repeat command."""
     again = ""
     if group.run_again:
         again = f"; {group.failed_again} of {group.run_again} repeated runs failed in the same way"
@@ -258,7 +261,10 @@ def _group_lines(group: FailureGroup) -> list[str]:
 
 
 def fitted(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
-    """Return the groups in ``rows_max`` rows: drop their steps first, then the last groups."""
+    """Cut ``groups`` (from ``_group_lines``) to fit in ``rows_max`` terminal rows.
+
+    First drop the shrunk steps of all groups, then drop whole groups from the end.
+    """
     short = [[title, in_rows(said, 2, width), command] for title, said, *_, command in groups]
     shown, count = groups, len(groups)
     while count >= 0 and rows_of(chain(*shown), width) > rows_max:

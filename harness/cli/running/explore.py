@@ -75,7 +75,7 @@ def run_explore(chosen: ExploreOptions) -> ExitCode:
 
 
 def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored:
-    """Search, and print a line after each step; Ctrl-C ends the search as a time limit does."""
+    """Run the search, printing progress at each depth; on Ctrl-C, return the result so far."""
     is_late = deadline_after(chosen.time)
     latest = Explored(states=1, conversations=0, steps=0)
 
@@ -126,7 +126,7 @@ def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
 
 
 def _follow(console: Console, scope: Scope, schedule: Sequence[Conversation]) -> tuple[str, ...]:
-    """Print what happens in each step, and return the rules that are broken in the end."""
+    """Replay ``schedule``, printing each step; return the rules that it breaks."""
     stage = Stage(scope.nodes, None if scope.mutant is None else scope.mutant.name)
     for number, step in enumerate(schedule, 1):
         console.print(f"{number}. {told(step)}", style="bold")

@@ -1,4 +1,4 @@
-"""``hearsay replay --until``: let a simulated run go on in other ways, and count which fail."""
+"""``hearsay replay --until``: try many continuations of a simulated run, and count failures."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from hearsay.harness.workers import Crew
 from hearsay.histories.journal import read_journal
 
 SEEDS: Final = "0..99"
-"""The futures that are tried unless the user names others."""
+"""The default of ``--then``: the seeds of the continuations ("futures") to try."""
 
 
 def try_futures(
@@ -34,7 +34,7 @@ def try_futures(
     then: str | None,
     jobs: int,
 ) -> ExitCode:
-    """Repeat a simulated run until ``until_s``, let each seed decide how it goes on, and judge it.
+    """Replay a simulated run up to ``until_s``, then continue and judge it once per seed.
 
     Return the worst exit code of all futures.
     """
@@ -61,7 +61,7 @@ def try_futures(
 
 
 def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
-    """Return the plan of ``run``, and warn if it no longer gives the same run.
+    """Return the plan of ``run``; warn if simulating it no longer reproduces the journal.
 
     Raises:
         BadInput: The run is a live one, or over before ``until_s``.
@@ -95,7 +95,7 @@ def _judge(
 def _in_order(
     results: Iterable[tuple[Trial, JudgedSeed]], seeds: range
 ) -> Iterator[tuple[Trial, JudgedSeed]]:
-    """Yield the results in the order of their seeds, as soon as that is possible."""
+    """Yield the results in seed order, buffering those that arrive early."""
     early = {}
     following = iter(seeds)
     seed = next(following)

@@ -38,7 +38,7 @@ class StatusLine:
     """
 
     def __init__(self, console: Console, config: RunOptions, now: Callable[[], Nanos]) -> None:
-        """Show nothing yet; ``now`` is the clock of the run."""
+        """Set up the display without starting it; ``now`` returns the time of the run."""
         self._console = console
         self._config = config
         self._now = now

@@ -26,10 +26,9 @@ from hearsay.harness.wall_clock import deadline_after
 def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated: bool) -> ExitCode:
     """Repeat a run as a new run, judge it, and return its exit code.
 
-    A simulated run is repeated exactly, and it is checked that the journals are equal.  For a live
-    run the same calls are made and the same faults injected, but threads and networks have their
-    own timing.  ``simulated`` turns a live run into the simulated run that comes closest, which
-    can be repeated exactly from then on.
+    A simulated run is repeated exactly, and the two journals are compared.  A live run is repeated
+    with the same calls and faults, but its timing differs.  If ``simulated`` is set, a live run is
+    instead approximated by a simulated one, which can then be repeated exactly.
     """
     console = Terminal()
     runs = RunStore(store)

@@ -108,10 +108,9 @@ def _failing(
     spent: Callable[[], bool],
     console: Console,
 ) -> tuple[Plan, tuple[Failure, ...]] | None:
-    """Find a simulated run, close to a live one, that fails as it did; return its plan and
-    failures.
+    """Find a simulated run that fails like the live ``run``; return its plan and failures.
 
-    Return ``None`` if the budget is spent first.
+    Return ``None`` if the time or the number of runs allowed is used up first.
     """
     if not run.verdict.exists():
         raise BadInput(f"{run.path}: not judged yet; to judge it: hearsay check {run.path.name}")
@@ -143,7 +142,7 @@ def _wanted(
 
 
 def _search(shrinking: Shrinking) -> str:
-    """Search until nothing more can be dropped, and return how the search ended, in words."""
+    """Run the shrinker; return how it ended: "done", "budget spent" or "interrupted"."""
     try:
         shrinking.search()
     except Spent:

@@ -56,7 +56,7 @@ from hearsay.histories.quantities import counted
 
 CHECK_SECONDS: Final = 60.0
 TOLD_FROM: Final = 1_000
-"""This many seeds or more take minutes, so progress is printed even without a terminal."""
+"""The number of seeds from which progress is printed even if the output is not a terminal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -157,7 +157,7 @@ class SeedTotals:
         return ", ".join(f"{number:,} {verdict}" for verdict, number in self.verdicts.items())
 
     def discoveries(self) -> tuple[int, int]:
-        """Return the size of the last tenth of the seeds, and how many new states it reached."""
+        """Return the size of the last tenth of the seeds, and how many states only it visited."""
         last = sorted(self.seeds)[-max(1, len(self.seeds) // 10) :]
         return len(last), sum(seed >= last[0] for seed in self.first.values())
 
@@ -219,7 +219,7 @@ def judge(
     *,
     keep_valid: bool = False,
 ) -> JudgedSeed:
-    """Run and judge one seed, which ``command`` repeats; this happens in a worker process."""
+    """Simulate and judge one trial, in a worker process; ``command`` is what reproduces it."""
     simulated = simulate(trial.plan)
     judged = judged_simulated(
         RunStore(store),
@@ -257,10 +257,10 @@ def _finding(verdict: Verdict) -> str:
 def show(
     console: Console, results: Iterator[tuple[Trial, JudgedSeed]], total: int, tally: SeedTotals
 ) -> bool:
-    """Add the results to ``tally`` and print failing seeds, while a bar shows the progress.
+    """Add the results to ``tally``, print failing seeds, and return whether Ctrl-C was pressed.
 
-    Without a terminal there is a line for each tenth instead, if there are many seeds.  Return
-    whether the user interrupted the search.
+    A terminal gets a progress bar.  Other output gets a line after each tenth of the seeds, if
+    there are at least ``TOLD_FROM``.
     """
     bar = Progress(
         TextColumn("{task.description}", markup=False),

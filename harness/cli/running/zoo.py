@@ -45,13 +45,13 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 _MUTANTS: Final = Path(__file__).parents[3] / "system_under_test" / "gossip_raft" / "mutants"
 SHRUNK: Final = _MUTANTS / "shrunk"
-"""The shrunk runs, one file for each bug."""
+"""The directory of shrunk runs, one file for each bug."""
 
 TRANSCRIPTS: Final = _MUTANTS / "transcripts"
-"""The directed schedules, one file for each bug."""
+"""The directory of directed schedules, one file for each bug."""
 
 STEPS_WANTED: Final = 12
-"""A shrunk run this short is good enough: no other run of the same bug is shrunk."""
+"""Once a bug has a shrunk run of at most this many steps, no more of its runs are shrunk."""
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -128,7 +128,7 @@ def _spread(
     items: Sequence[Item],
     jobs: int,
 ) -> list[Result]:
-    """Return the results of ``work`` for all items as they come, while a bar is shown."""
+    """Apply ``work`` to the items in parallel, with a progress bar; results are in any order."""
     results = spread(work, items, jobs)
     # The workers are forked when the first result is asked for: only then may the bar start a
     # thread.
@@ -150,9 +150,9 @@ def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
 
 
 def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
-    """Shrink the runs that caught a bug, and store the result if it beats the stored run.
+    """Shrink the runs that caught a bug, and save the shortest in the ``--golden`` directory.
 
-    A stored run that no longer fails does not count.
+    An existing file is replaced only by a shorter run, unless its run no longer fails.
     """
     assert chosen.golden is not None
     path = chosen.golden / f"{row.bug}.json"

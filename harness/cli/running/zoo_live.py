@@ -26,7 +26,7 @@ RUN_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LiveRow:
-    """The result of hunting one bug; ``why_not`` says why it was not hunted, if it was not."""
+    """The result of hunting one bug; ``why_not`` is the reason if it cannot be hunted live."""
 
     bug: str
     runs: int = 0
