@@ -18,7 +18,7 @@ _Answer = TypeVar("_Answer")
 _CACHED: Any = {"cache": True, "nogil": True, "no_cfunc_wrapper": True}
 _INNER: Any = {"nogil": True, "no_cpython_wrapper": True, "no_cfunc_wrapper": True}
 _BARE: Any = {"_nrt": False}
-"""Turns reference counts off.  test_kernels.py tests that it does, and that it is needed."""
+"""Numba options that turn reference counting off; test_kernels.py checks effect and need."""
 
 
 def jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
@@ -34,8 +34,8 @@ def inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
 def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
     """Compile a kernel that allocates nothing, without reference counts, and cache it.
 
-    Otherwise every access to an array in a tuple counts references, which took nine tenths of
-    the time.
+    With reference counting, each access to an array in a tuple updates a count, which took nine
+    tenths of the run time.
     """
     return cast("Callable[_Args, _Answer]", njit(**_CACHED, **_BARE)(function))
 

@@ -87,7 +87,7 @@ def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, aside
 
 @jit
 def distinct(numbers: Ints) -> Int64s:
-    """Return each number once, ascending."""
+    """Return the distinct numbers in ascending order, like ``np.unique``."""
     order = ascending(numbers)
     found = np.empty(numbers.size, dtype=np.int64)
     count = 0
@@ -100,7 +100,7 @@ def distinct(numbers: Ints) -> Int64s:
 
 @jit
 def first_from(numbers: Ints, least: int) -> int:
-    """Return the first position in the sorted ``numbers`` whose value is at least ``least``."""
+    """Return the first index in the sorted ``numbers`` with a value >= ``least``, else the size."""
     left, right = 0, numbers.size
     while left < right:
         middle = (left + right) // 2

@@ -42,9 +42,9 @@ class Undecided:
     """The engine gave up, or it cannot judge such a history.
 
     Attributes:
-        reason: The reason why the engine cannot judge such a history.
+        reason: A sentence that says why the engine cannot judge the history.
         cause: The budget that ran out, if one did.
-        at: The operation (or row) whose completion was being explained when the search gave up.
+        at: The index (or row) of the operation at whose completion the search gave up.
         configurations: Number of configurations that the search had explored by then.
     """
 

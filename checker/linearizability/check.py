@@ -61,7 +61,7 @@ class KeyVerdict:
 
 
 Each: TypeAlias = Callable[[Callable[[str], KeyVerdict], Iterable[str]], Iterable[KeyVerdict]]
-"""A way to apply a function to some keys, with results in their order: ``map``, or a pool's map."""
+"""A ``map`` function, built-in or a pool's, that judges keys and keeps the results in order."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +192,7 @@ def _judge_near_linear(
     model: Model[State],
     budget: Budget,
 ) -> dict[str, KeyVerdict]:
-    """Judge those of the ``wanted`` keys that a near-linear algorithm can decide."""
+    """Run the near-linear algorithm on the ``wanted`` keys; return the verdicts it can reach."""
     identified = known_as(model)
     judged: dict[str, KeyVerdict] = {}
     if identified is None or not wanted:

@@ -48,9 +48,9 @@ def find(
 ) -> tuple[Answer[Stuck], str]:
     """Search with the engine that is likely to finish first; return its answer and its name.
 
-    The arguments are those of ``search``.  ``columns`` returns the columns of ``ops``, for
-    callers that have them already or need them again.  The search in Python goes first if there
-    are at most ``small_ops_max`` operations.
+    The arguments are those of ``search``, plus two. ``columns`` is a callback that returns ``ops``
+    as ``Columns``, so that the caller can cache them. The search in Python goes first if there are
+    at most ``small_ops_max`` operations.
     """
     if looks_ahead:
         model = with_look_ahead(model, ops)

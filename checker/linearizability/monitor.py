@@ -42,7 +42,8 @@ class LinearizabilityMonitor(Generic[State]):
     def __init__(self, model: Model[State] | Specification[State], budget: Budget) -> None:
         """Create a monitor for objects that behave as ``model``.
 
-        ``budget.states_max`` applies to each answer.  A key for which it runs out is given up.
+        ``budget.states_max`` applies to each answer. If an answer exceeds it, the monitor stops
+        checking that key.
         """
         self._model: Model[State] = as_model(model)
         self._budget = budget
@@ -96,7 +97,10 @@ class LinearizabilityMonitor(Generic[State]):
             heapq.heappush(key.events, (op.completed, True, op.index))
 
     def _horizon(self, now: Nanos) -> Nanos:
-        """Return when the oldest call in flight began, or ``now``; earlier events can be judged."""
+        """Return the time before which all calls have outcomes, so that events can be judged.
+
+        This is the invocation time of the oldest call in flight, or ``now`` if there is none.
+        """
         return min((began for _, _, began in self._in_flight.values()), default=now)
 
     def _judge(self, horizon: Nanos) -> Anomaly | None:
@@ -130,9 +134,9 @@ class LinearizabilityMonitor(Generic[State]):
 
     @staticmethod
     def _predecessor(key: _Key[State], op: Op) -> int | None:
-        """Return the index of the process's previous op if it ended just as ``op`` began, or None.
+        """Return the index of the previous op of ``op.process`` if it ended just as ``op`` began.
 
-        Also record ``op`` as the latest op of its process.
+        Otherwise return None. Also record ``op`` as the latest op of its process.
         """
         before = key.latest.get(op.process)
         if op.completed == FOREVER:

@@ -21,7 +21,7 @@ _BRINGERS_SHOWN: Final = 4
 
 
 def tell_of_counts(counted: Counted, acts: Acts) -> str:
-    """Say who found the value how often, and who can have installed it."""
+    """Describe how often the value was seen to come back, and which ops can have written it."""
     times, last = len(counted.seers), counted.seers[-1]
     value = describe_seen(last)
     began = counted.others[0]

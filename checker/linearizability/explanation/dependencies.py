@@ -35,8 +35,9 @@ _NEVER: Final = Nanos(-(2**63))
 def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     """Return the dependency graph: entry ``i`` lists the positions that ``ops[i]`` depends on.
 
-    Entries from ``len(ops)`` on are extra nodes, one for each element or piece of text.  An op that
-    needs the element depends on its node, and the node depends on the ops on that element.
+    For models with elements or texts, entries from ``len(ops)`` on are extra nodes, one per element
+    or piece of text. An op that needs an element depends on the element's node, which in turn
+    depends on the ops that added or removed the element.
     """
     if isinstance(model, OwnedMutex) and (type(model) is OwnedMutex or _all_alternate(ops)):
         return _by_tenure(ops)
@@ -165,11 +166,14 @@ def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 
 @dataclass(slots=True)
 class _Installers:
-    """The ops that may have installed one value, each list in the order of invocation."""
+    """The ops that write a given value, grouped by outcome: ok, unknown (``optional``), failed.
+
+    Each group lists (position, op) pairs in order of invocation.
+    """
 
     answered: list[tuple[int, Op]] = field(default_factory=list)
     latest_end: list[Nanos] = field(default_factory=list)
-    """The latest completion among ``answered``, up to and including each."""
+    """Entry ``i`` is the latest completion time among ``answered[: i + 1]``."""
     optional: list[tuple[int, Op]] = field(default_factory=list)
     failed: list[tuple[int, Op]] = field(default_factory=list)
 
@@ -199,11 +203,10 @@ class Sources:
         self._needed_until = self._latest_needs(ops)
 
     def of(self, op: Op) -> list[int]:
-        """Return the positions of the installers that ``op`` cannot be judged without.
+        """Return the positions of the writes whose value ``op`` may have seen.
 
-        These are the installers whose value ``op`` may have found.  If there are none, return the
-        last installer before ``op``, so that the evidence shows what became of its value, or else a
-        failed installer.
+        If there are none, return the last answered write of that value that began in time, so that
+        the evidence shows it being overwritten. Failing that, return a failed write of it, if any.
         """
         if isinstance(op.outcome, Failed):
             return []
@@ -270,10 +273,10 @@ class _Overwriters:
             self._best.append((latest, value, runner_up))
 
     def latest_start(self, value: Hashable, *, before: Nanos) -> Nanos:
-        """Return the latest invocation of an op that installed a value other than ``value``.
+        """Return the latest invocation time of a write of any value other than ``value``.
 
-        Only ops that completed before ``before`` count.  An installer of ``value`` that completed
-        before the returned time was certainly overwritten.
+        Only writes that completed before the time ``before`` count. If a write of ``value``
+        completed before the returned time, it was certainly overwritten.
         """
         count = bisect_left(self._completed, before)
         if not count:

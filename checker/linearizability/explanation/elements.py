@@ -28,7 +28,7 @@ def tell_of_elements(
     Args:
         ops: All ops of the object, used to look up who added an element.
         evidence: The ops that the explanation may name.
-        model: Tells which elements operations add and rely on.
+        model: Tells which elements each operation adds, removes or depends on.
         clock: Formats moments.
     """
     offers: dict[Hashable, list[Op]] = {}
@@ -52,7 +52,7 @@ def tell_of_elements(
 def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
     """Explain that a read of a set or list lacks an element that had been added, or return None.
 
-    ``core`` has two operations that contradict each other, the later one first.
+    ``core`` must be the pair (read, addition); for anything else the result is None.
     """
     match core:
         case (
@@ -74,7 +74,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
 def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Told, list[Op]] | None:
     """Explain that ``read`` shows an element more often than it was appended, or return None.
 
-    Also return the operations among ``ops`` that appended it.
+    The explanation is paired with the operations among ``ops`` that appended the element.
     """
     match read.call, read.outcome:
         case Read(), Ok(values=(tuple() as seen, *_)):
@@ -111,7 +111,8 @@ class _Tale:
     def of(self, op: Op, token: Hashable) -> Told | None:
         """Explain what is wrong with the element ``token`` in the answer of ``op``, or return None.
 
-        The element may have been added never or too late, or taken more often than it was added.
+        Three things are checked: nobody added the element, it was added only after ``op`` ended, or
+        it was dequeued more often than it was enqueued.
         """
         if not _is_seen(op, token):
             return None

@@ -80,12 +80,12 @@ def explain(
     within: Sequence[Op] | None = None,
     core: Sequence[Op] = (),
 ) -> Anomaly:
-    """Return the anomaly of one key: its evidence, a sentence and details.
+    """Build the ``Anomaly`` for a key that is not linearizable: evidence, explanation and details.
 
     Args:
         key: The name of the key.
         part: All operations on the key.
-        stuck: The point at which its search got stuck, if it was searched.
+        stuck: The search's proof of the violation; None if a near-linear algorithm found it.
         model: The sequential specification of the object.
         budget: Bounds each search that the explanation needs, not their sum.
         within: A subset of the ops that already proves the violation, if one is known.
@@ -136,7 +136,10 @@ def explain(
 
 
 def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
-    """Return a set's ops on the element of ``culprit``; None unless elements are independent."""
+    """Return all ops on the same set element as ``culprit``.
+
+    Return None if the model is not a set, or if some op, such as a read, involves the whole set.
+    """
     if type(model) is not SetModel:
         return None
     by_element: dict[Hashable, list[Op]] = {}
@@ -150,9 +153,9 @@ def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] |
 def _known(
     key: str, part: History, stuck: Stuck, model: Model[State], budget: Budget
 ) -> Anomaly | None:
-    """Return the anomaly if the search left a proof in ``stuck.counted`` or ``stuck.nearby``.
+    """Build an ``Anomaly`` from ``stuck.counted`` or ``stuck.nearby``; None if both are None.
 
-    It may accuse a later answer than the first impossible one.
+    The anomaly may blame a later answer than the first impossible one.
     """
     if stuck.counted is not None:
         evidence = stuck.counted.ops()
@@ -201,7 +204,7 @@ def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
 
 
 def _last_answer(evidence: Sequence[Op]) -> Stuck:
-    """Return a ``Stuck`` that blames the op answered last, for when no search found a culprit."""
+    """Return a ``Stuck`` that blames the op answered last; a fallback if no search names one."""
     answered = [op for op in evidence if isinstance(op.outcome, Ok)]
     last = max(answered, key=lambda op: (op.completed, op.index))
     return Stuck(op=last, explained=len(answered) - 1, dead_ends=())
@@ -212,7 +215,7 @@ def _first_stuck(
 ) -> Stuck | None:
     """Search ``ops`` for the first impossible answer; return None if none is found in the budget.
 
-    The search explores at most ``most`` configurations; by default the number grows with the ops.
+    The search explores at most ``most`` configurations; the default limit grows with ``len(ops)``.
     """
     states_max = most or max(_PREFIX_STATES_MAX, len(ops))
     bounded = replace(budget, states_max=min(budget.states_max, states_max))
@@ -262,9 +265,10 @@ def _briefly(op: Op) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Story:
-    """The ops of one key, the evidence among them, and the impossible answer in it (``stuck``).
+    """The input of an explanation: a key's ``ops``, the ``evidence``, and the op to blame.
 
-    ``is_stretch`` says that the evidence has no linearization from any initial state.
+    That op is ``stuck.op``. ``is_stretch`` is true if the evidence has no linearization from any
+    initial state.
     """
 
     ops: Sequence[Op]
@@ -295,7 +299,7 @@ class _Story:
         return Told(sentence, "Impossible answer", Acts(self.clock).did(self.stuck.op))
 
     def _of_core(self, model: Model[State]) -> Told | None:
-        """Explain the clash that a near-linear algorithm finds in the evidence, or return None."""
+        """Run the near-linear algorithm on the evidence; explain its ``Clash``, or return None."""
         identified = known_as(model)
         if identified is None or isinstance(model, CasRegister):
             return None

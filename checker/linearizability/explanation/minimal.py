@@ -1,4 +1,4 @@
-"""Reduce a history without linearization to a smallest part that still proves it."""
+"""Shrink a history that is not linearizable to a minimal subset that proves the violation."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _OPEN: Final = Indeterminate("no answer by then")
 _WINDOW_AT_FIRST: Final = 64
 _STATES_MAX: Final = 5_000
 _EASY_STATES_MAX: Final = 500
-"""A part that needs more configurations is given to a near-linear algorithm, if there is one."""
+"""The limit on configurations in Python; harder subsets go to the compiled algorithms."""
 _WORK_MAX: Final = 1_000_000
 """The most operations and configurations to examine in total: a few seconds of work."""
 _WORK_IN_PYTHON_MAX: Final = 100_000
@@ -35,8 +35,8 @@ _WORK_IN_PYTHON_MAX: Final = 100_000
 class Reduced:
     """Operations that have no linearization, and include all their ``dependencies``.
 
-    ``is_minimal`` says that no single operation can be left out, except together with those that
-    cannot be judged without it.  If it is false, reducing the part further took too long.
+    ``is_minimal`` is true if removing any one operation, along with those that depend on it, would
+    remove the violation. It is false if the reduction ran out of budget.
     """
 
     ops: tuple[Op, ...]
@@ -51,14 +51,14 @@ def minimal_part(
     *,
     is_first: bool = False,
 ) -> Reduced:
-    """Reduce ``ops``, which have no linearization, to as small a part as possible: the evidence.
+    """Shrink ``ops``, which have no linearization, to a minimal subset that has none either.
 
     ``stuck`` is where a search of ``ops`` got stuck, or None if there was no search.  ``is_first``
     says that ``stuck.op`` has the first impossible answer.  In that case the evidence includes
     ``stuck.op``, and no operation invoked after it completed.
 
-    Cost: O(k log n) searches for k operations that remain, in the shortest window that has no
-    linearization by itself.
+    Cost: O(k log n) searches, where k ops remain, out of the n in the shortest window of the
+    history that is not linearizable by itself.
     """
     known = _beginning(ops, stuck.op.completed) if stuck is not None and is_first else ops
     reduced = _reduced(known, stuck, model, budget)
@@ -76,13 +76,13 @@ def minimal_part(
 def minimal_stretch(
     stretch: Stretch, whole: Sequence[Op], model: Model[State], budget: Budget
 ) -> tuple[Reduced, Stuck | None]:
-    """Reduce ``stretch`` to minimal evidence; also return where a search of that gets stuck.
+    """Shrink ``stretch`` to minimal evidence; also return the ``Stuck`` from searching the result.
 
     A stretch is an excerpt of ``whole`` that has no linearization from any initial value.
 
-    Every operation is kept with the operations of the stretch that may have installed the value it
-    found.  So in the reduced part, as in the whole stretch, that value comes either from one of
-    these installers or from before the stretch.
+    An operation is kept only together with all writes in the stretch whose value it may have seen.
+    So after shrinking, as before, that value comes from one of those writes or from before the
+    stretch.
     """
     oracle = _StretchOracle(stretch, budget)
     reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halved()
@@ -205,7 +205,7 @@ class _Oracle(Generic[State]):
 
 
 class Oracle(Protocol):
-    """Decides which parts of some operations certainly have no linearization."""
+    """A test of subsets of ops for ``Reduction``: ``is_bad`` is true for a certain violation."""
 
     @property
     def left_open(self) -> bool:
@@ -215,16 +215,16 @@ class Oracle(Protocol):
     def is_bad(self, positions: Sequence[int]) -> bool: ...
 
     def is_spent(self) -> bool:
-        """Return whether its budget is used up, so that it should not be asked again."""
+        """Return whether the oracle has used up its budget and should not be asked again."""
         ...
 
 
 class Reduction:
-    """A search for fewer operations that still have no linearization.
+    """Delta debugging on a history: removes operations as long as a violation remains.
 
     Args:
         ops: All operations, which together have no linearization.
-        sources: The positions that the op at each position depends on: see ``dependencies``.
+        sources: The dependency graph of ``ops``, as ``dependencies`` returns it.
         oracle: Judges parts of these ops.
     """
 
@@ -234,7 +234,7 @@ class Reduction:
         self._sources = sources
 
     def window(self, stuck: Stuck) -> list[Op] | None:
-        """Return ops near ``stuck.op``, with their dependencies, that have no linearization.
+        """Return a non-linearizable subset: the ops near ``stuck.op``, and their dependencies.
 
         Start with the last few ops invoked before it completed, and double their number as needed.
         Return None if no such ops are found within the budget.
@@ -251,7 +251,7 @@ class Reduction:
         return None
 
     def _recent(self, before: Sequence[int], size: int) -> list[int]:
-        """Return the last ``size`` positions of ``before``, and earlier ones that overlap in time.
+        """Return the last ``size`` positions in ``before``, plus earlier ops that overlap those.
 
         Earlier ops that never completed are left out.
         """
@@ -286,8 +286,8 @@ class Reduction:
     def _vital(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
         """Return the positions of ops that ``halved`` need not try to leave out.
 
-        Leaving one of them out would also remove the op that most others depend on, and without
-        that op the rest proves nothing.
+        These are the op with the most dependents, and everything that it depends on. The result is
+        empty if the violation remains without that op.
         """
         hub = max(kept, key=lambda at: (len(dependents[at]), -at), default=None)
         if hub is None or self._oracle.is_bad(sorted(kept - self._closure([hub], dependents))):

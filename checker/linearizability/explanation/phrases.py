@@ -42,7 +42,7 @@ class Told(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Acts:
-    """Describes operations, with moments as ``clock`` formats them."""
+    """Builds phrases that describe operations; ``clock`` formats the times in them."""
 
     clock: Clock
 
@@ -133,7 +133,10 @@ def of_unknown_outcome(op: Op) -> str:
 
 
 def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Told:
-    """Explain that somebody saw a value that only ``failed`` operations can have written."""
+    """Explain that an op saw a value that only the ``failed`` operations can have written.
+
+    ``saw`` and ``briefly`` describe that op, for the sentence and for the headline.
+    """
     first = failed[0]
     assert isinstance(first.outcome, Failed), "callers pass only failed operations"
     which = "its only source failed and" if len(failed) == 1 else "all its sources failed and"

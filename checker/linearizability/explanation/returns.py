@@ -27,7 +27,7 @@ from hearsay.histories.op import Op, ProcessId, answer_of, changed, precedes
 
 _EVIDENCE_MAX: Final = 64
 _SOURCES_MAX: Final = 4
-"""Give up this explanation if more sources than this each need a reason: it would be too long."""
+"""The most candidate writes to rule out one by one; with more, the explanation is too long."""
 
 
 def tell_of_returns(
@@ -51,7 +51,7 @@ def tell_of_returns(
 
 @dataclass(frozen=True, slots=True)
 class _Return:
-    """The explanation of why ``seer`` cannot have found its value after it was overwritten."""
+    """Builds the explanation that the op ``seer`` saw a value that was overwritten for good."""
 
     evidence: Sequence[Op]
     model: ValueModel
@@ -94,7 +94,7 @@ class _Return:
         return self.model.needs(self.seer.call, answer_of(self.seer))
 
     def _other(self) -> Op | None:
-        """Return the latest operation before ``seer`` that certainly saw or left another value."""
+        """Return the latest op before ``seer`` that saw or wrote a different value, or None."""
         before = [
             op
             for op in self.evidence
@@ -105,7 +105,7 @@ class _Return:
         return max(before, key=lambda op: (op.invoked, op.index), default=None)
 
     def _there(self, op: Op) -> object:
-        """Return a value that was there at some moment within the interval of ``op``."""
+        """Return the value that ``op`` wrote, or else the value that it saw."""
         installed = self.model.installs(op.call, answer_of(op))
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 

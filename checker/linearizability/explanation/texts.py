@@ -17,8 +17,9 @@ def tell_of_texts(
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
     A text begins with the value of the last write, and contains everything that was appended since.
-    Consider the writes whose value is a prefix of the text read.  The read is stale if it misses a
-    write or append that began after all of them had ended, and ended before the read began.
+    So the read can only stem from a write whose value is a prefix of its answer. It is stale if it
+    misses a change (a write or append) that began after all such writes had ended, and that ended
+    before the read began.
 
     Args:
         ops: All ops of the object, used to look up these writes.

@@ -30,7 +30,7 @@ _SOURCES_SHOWN: Final = 4
 def tell_of_values(
     ops: Sequence[Op], evidence: Sequence[Op], accused: Op, model: ValueModel, clock: Clock
 ) -> Told | None:
-    """Explain in a sentence why what ``accused`` saw cannot have been there, or return None.
+    """Explain why the register cannot have held the value that ``accused`` saw, or return None.
 
     Args:
         ops: All ops of the object, used to look up who installed a value.
@@ -60,8 +60,8 @@ def tell_of_values(
 def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) -> str:
     """Name the ops that may have installed the value that ``op`` found; return "" if none did.
 
-    The result is a clause to append to the explanation of an impossible ``op``.  It says that no
-    order that explains the other answers has one of these ops as the last change before ``op``.
+    The result is a clause to append to the explanation of why ``op`` is impossible. The clause says
+    that none of these ops can be the last write before ``op`` without contradicting other answers.
     """
     facts, acts = _Facts(ops, model), Acts(clock)
     if facts.seen(op) is None:
@@ -155,7 +155,7 @@ class _Tale:
     def replaced(self, op: Op) -> Told | None:
         """Explain a stale read: a compare-and-set had already replaced the value ``op`` saw.
 
-        This applies only if both must have got that value from the same write.
+        This applies only if ``op`` and the compare-and-set must have seen the same write.
         """
         for other in self.changes:
             if (
@@ -181,7 +181,7 @@ class _Tale:
         return f"{old} after {self.acts.done(other)}"
 
     def claimed_twice(self, op: Op) -> Told | None:
-        """Explain that compare-and-sets replaced a value more often than it was installed."""
+        """Explain that more compare-and-sets replaced a value than there were writes of it."""
         if not self.facts.replaces(op):
             return None
         rivals = [each for each in self.changes if self.facts.seen(each) == self.facts.seen(op)]
@@ -242,7 +242,7 @@ class _Tale:
 
 
 class _Facts:
-    """The facts about values that follow from the whole history of a key."""
+    """An index of a key's whole history: which ops wrote each value, and when it was first seen."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         self._ops = ops
@@ -262,11 +262,11 @@ class _Facts:
                 self._seen_first[seen] = min(first, op.completed)
 
     def seen(self, op: Op) -> Hashable | None:
-        """Return the value that an answered op certainly found."""
+        """Return the value that ``op`` saw, or None if it was not answered or saw no value."""
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
 
     def replaces(self, op: Op) -> bool:
-        """Return whether the op certainly found one value and left another."""
+        """Return whether ``op`` is a successful compare-and-set that changed the value."""
         installed = self._model.installs(op.call, answer_of(op))
         return installed is not None and self.seen(op) not in (None, installed)
 
@@ -278,9 +278,9 @@ class _Facts:
         return [each for each in self._installers.get(self.seen(op), []) if each is not op]
 
     def serving(self, op: Op) -> list[Op]:
-        """Return the ops that installed what ``op`` saw, and whose timing allows it to see them.
+        """Return the writes that ``op`` may have read from, given their values and timing.
 
-        If there are none, the result may be an overwritten or failed installer: see ``Sources.of``.
+        If there are none, the result may be an overwritten or failed write: see ``Sources.of``.
         """
         if self._sources is None:
             self._sources = Sources(self._ops, self._model)
@@ -290,7 +290,7 @@ class _Facts:
         return self._failed.get(self.seen(op), [])
 
     def value_certainly_there(self, op: Op) -> Hashable | None:
-        """Return a value that the object held at some moment within the interval of ``op``."""
+        """Return the value that ``op`` wrote, or else the one it saw; None if unanswered."""
         if not isinstance(op.outcome, Ok):
             return None
         installed = self._model.installs(op.call, op.outcome)
@@ -302,9 +302,9 @@ class _Facts:
         return installed is not None and installed not in self._seen_first
 
     def sources_over(self, op: Op) -> Nanos:
-        """Return a cutoff time for the search for an op that overwrote the value ``op`` saw.
+        """Return a cutoff: ``all_before(op, other)`` is false if ``other`` began before this time.
 
-        ``all_before(op, other)`` is false if ``other`` began earlier, and need not be called.
+        Callers use it to skip ops when they look for one that overwrote the value ``op`` saw.
         """
         sources = self._sources_in_time(op)
         if len(sources) + self.is_initial(op) == 1:
@@ -312,11 +312,10 @@ class _Facts:
         return max((each.completed for each in sources), default=Nanos(0))
 
     def all_before(self, op: Op, other: Op) -> bool:
-        """Return whether what ``op`` saw was installed before ``other`` began, and never after.
+        """Return whether all writes of the value ``op`` saw took effect before ``other`` began.
 
-        An op that installed the value came before ``other`` if it had completed by then, or if it
-        is the only such op and the value had already been seen.  Ops that began after ``op`` had
-        ended do not count.
+        That is certain if they had all completed by then, or if the value has only one source and
+        some op had already seen it. Writes that began after ``op`` ended do not count.
         """
         sources = self._sources_in_time(op)
         if all(precedes(each, other) for each in sources):

@@ -26,9 +26,9 @@ class Zone:
 
     Attributes:
         values: The values, in the order of the evidence.
-        first: The operation on them that ended first; None if the stretch began with the
-            history, because they include the initial value.
-        last: The operation on them that began last.
+        first: The first op to complete among those that wrote or saw these values; None if they
+            include the initial value, so that the stretch begins with the history.
+        last: The last op to be invoked among those that wrote or saw these values.
     """
 
     values: tuple[Hashable, ...]

@@ -34,10 +34,10 @@ class Clash(NotLinearizable):
     """A few operations that rule out every linearization.
 
     Attributes:
-        evidence: Rows, ascending, that have no linearization by themselves. They include every
-            operation that can have written what they saw, so the whole history has none either.
-        core: The few rows among them that contradict each other, in the order in which ``hint``
-            names them.
+        evidence: The rows, ascending, of a subset of the ops that has no linearization. It includes
+            every op that can have written a value seen in it, so the whole history has none either.
+        core: The few rows of ``evidence`` that contradict each other, in the order in which
+            ``hint`` mentions them.
         hint: The reason as a general sentence; explanations add the values and times.
     """
 
@@ -105,7 +105,7 @@ class Rows:
         return int(self.starts[key]), int(self.starts[key + 1])
 
     def only(self, positions: Int64s, starts: Int64s) -> Rows:
-        """Return the rows at these positions; ``starts`` divides them into keys."""
+        """Return the rows at these positions, with ``starts`` as the new offsets of the keys."""
         return replace(self._taken(positions), row=self.row[positions], starts=starts)
 
     def part(self, key: int) -> Rows:
@@ -121,7 +121,7 @@ class Rows:
         return table[self.f]
 
     def number_of(self, value: Scalar) -> int:
-        """Return the number that stands for a value, or -2 if no operation names it.
+        """Return the index of ``value`` in ``values``, or -2 if it does not occur there.
 
         Cost: O(values).
         """
@@ -171,12 +171,12 @@ def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
 
 
 def clash_of(evidence: set[int], core: Sequence[int], hint: str) -> Clash:
-    """Return a clash whose evidence includes its core."""
+    """Return a ``Clash`` whose evidence is the union of the rows ``evidence`` and ``core``."""
     return Clash(evidence=tuple(sorted({*evidence, *core})), core=tuple(core), hint=hint)
 
 
 def each_once(numbers: Int64s) -> Int64s:
-    """Return the distinct ``numbers``, ascending, like ``np.unique``; none may be negative."""
+    """Return the distinct ``numbers``, ascending. The caller must ensure that none is negative."""
     return np.flatnonzero(np.bincount(numbers))
 
 

@@ -70,8 +70,9 @@ def _within(
 ) -> Clash | None:
     """Return a clash if a write ran entirely while the register must have held another value.
 
-    ``maker`` maps a value to its only write. ``seers`` are the rows that saw such values, in order
-    of completion. Rows are counted from ``low``.
+    The arrays cover one key, whose first row is ``low``. ``maker`` maps each value that was written
+    only once to the index of that write. ``seers`` lists the ops that saw such values, in order of
+    completion.
     """
     answered = np.flatnonzero((kind == _WRITE) & (outcome == OK))
     seen, at = np.unique(sees[seers], return_index=True)

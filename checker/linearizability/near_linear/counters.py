@@ -58,8 +58,8 @@ def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its counter are linearizable.
 
     The algorithm covers reads, and increments that are not negative. Increments that do not return
-    the sum must all be of one amount, unless those that return it leave no gap between the sums
-    that were seen.
+    the sum must all be of one amount, unless the increments that do return it account for every
+    step from one observed sum to the next.
 
     Correctness: Sums only grow, so the operations that saw one are ordered by it, and that order
     must not contradict real time (one pass). If no answered increment leads from one sum to the
@@ -92,10 +92,10 @@ def _codes(rows: Rows, initial: int | None) -> tuple[Int64s, Int64s, Int64s]:
 
 
 def _numbers(rows: Rows) -> tuple[Int64s, Int64s, Int64s]:
-    """Return three arrays: each row's increment, its returned sum, and whether both are usable.
+    """Return three arrays: each row's increment, its returned sum, and a flag for "both usable".
 
-    An increment or sum is FOREVER if it is absent, not an integer, or too large.  The third array
-    is 0 in the last two cases, else 1.
+    An increment or sum is FOREVER if it is absent, not an integer, or too large. The flag is 0 if
+    an increment has no usable amount or a returned sum is unusable, else 1.
     """
     values = [
         value if type(value) is int and abs(value) < _SUM_MAX else FOREVER for value in rows.values
@@ -119,10 +119,10 @@ def _answer(
 
 
 def _violation(rows: Rows, key: int, initial: int | None, code: int, core: list[int]) -> Clash:
-    """Collect the evidence for a violation.
+    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
 
-    The evidence is the contradicting rows (``core``), the increments that may have preceded them,
-    and no more reads than needed.
+    Where needed, the evidence also has the increments that may have preceded those rows, and a
+    minimal set of reads.
     """
     low, high = rows.span(key)
     named = [at for at in core if at >= 0]
@@ -192,10 +192,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):  # type: ignore[no-untyped-def]
-    """Fill ``role`` with the role of each row: ``_SEEN``, ``_TOLD`` and so on.
+    """Fill ``role`` with the class of each row in ``low:high``: ``_SEEN``, ``_TOLD`` and so on.
 
-    Return ``_FINE`` or the code of a problem, and the common amount of the increments that return
-    no sum: 0 if there are none, -1 if the amounts differ.
+    Return a pair. The first part is ``_FINE`` or the code of a problem. The second is the amount
+    shared by the increments that returned no sum: 0 if there are none, -1 if their amounts differ.
     """
     unit = 0
     for at in range(low, high):
@@ -232,8 +232,8 @@ def _decide_key(  # type: ignore[no-untyped-def]
 ):
     """Decide one key: return a result code, and fill ``level`` with ranks in a linearization.
 
-    Operations that saw the p-th sum are at level ``2 p``, increments from there to the next sum at
-    ``2 p + 1``.
+    Take the distinct observed sums in ascending order. Operations that saw the p-th sum get level
+    ``2 p``, and the increments that lead from it to the next sum get ``2 p + 1``.
     """
     seen = np.empty(2 * (high - low) + 1, dtype=np.int64)
     seen[0], many = initial, 1
@@ -300,7 +300,8 @@ def _fill(  # type: ignore[no-untyped-def]
 ):
     """Assign the increments that returned no sum to the gaps between consecutive ``sums``.
 
-    Record the assignment in ``level``. Return ``_FINE``, or the code for why none was found.
+    Record the assignment in ``level``. Return ``_FINE``, or an error code if no assignment was
+    found.
     """
     gaps = sums.size
     # Each gap gets the last invocation among the operations before it, and the first completion

@@ -25,8 +25,11 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
 PUT, TAKE, PUT_FROM, PUT_BY, TAKE_FROM, TAKE_BY = range(6)
-"""Rows of ``items``: the operation that put the item in and the one that took it (-1 for none),
-then the earliest and latest moment at which the put can have taken effect, and likewise the take.
+"""Row indices of the array ``items``, which has one column per item.
+
+PUT and TAKE hold the operations that put the item in and took it out (-1 for none). PUT_FROM and
+PUT_BY hold the earliest and latest time at which the put can have taken effect; TAKE_FROM and
+TAKE_BY hold the same for the take.
 
 An item is taken after it was put in. So the latest moment of the put is no later than that of the
 take, and the earliest moment of the take is no earlier than that of the put. An item certainly is
@@ -57,7 +60,7 @@ def pair(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, result,
     maker, taker, items, empties, unsure, named,
 ):  # fmt: skip
-    """Match the puts and takes of one key.
+    """Match each put with the take of the same item, for the key with the rows ``low:high``.
 
     Fill ``items`` in the order of the puts, ``empties`` with the takes that found nothing, and
     ``unsure`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
@@ -141,7 +144,10 @@ def stretches(items, many, bounds):  # type: ignore[no-untyped-def]
 
 @jit
 def gap_from(time, bounds, count):  # type: ignore[no-untyped-def]
-    """Return the earliest moment from ``time`` on at which the container may be empty."""
+    """Return the earliest moment from ``time`` on at which the container may be empty.
+
+    ``bounds`` and ``count`` come from ``stretches``.
+    """
     left, right = 0, count
     while left < right:
         middle = (left + right) // 2
@@ -168,7 +174,7 @@ def empties_fit(items, many, empties, empty, invoked, completed, named):  # type
 
 
 def pair_part(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Return the items, the takes that found nothing and the indeterminate takes of one key."""
+    """Run ``pair`` on one key; return ``items``, the empty takes and the indeterminate takes."""
     low, high = rows.span(key)
     by_value = np.full((2, len(rows.values) + 1), -1, dtype=np.int64)
     items = np.empty((6, high - low), dtype=np.int64)
@@ -188,14 +194,15 @@ def answer_of(
     violation: Callable[[int, list[int]], Clash],
     witness: Callable[[], Int64s],
 ) -> Answer[Clash]:
-    """Turn what a kernel found on a key into an answer.
+    """Convert a kernel's result code for one key to an ``Answer``.
 
     Args:
         code: The code that the kernel returned.
         core: The rows that contradict each other, padded with -1.
-        hints: A sentence for each code that only this type of container has.
-        violation: Builds the answer for such a code from its core.
-        witness: Computes the linearization if there is one.
+        hints: The ``Clash.hint`` for each violation code that is specific to this type of
+            container.
+        violation: A callback that builds the ``Clash`` from a code in ``hints`` and its rows.
+        witness: A callback that computes the linearization, used if the code is ``FINE``.
     """
     named = [at for at in core if at >= 0]
     if code == FINE:
@@ -209,14 +216,14 @@ def answer_of(
 
 
 def moments_without(rows: Rows, items: Int64s, empties: list[int]) -> Int64s:
-    """Return, for each take that found nothing, when the container may first have been empty."""
+    """Return for each take in ``empties`` the earliest time at which it can have found nothing."""
     bounds = np.empty((2, items.shape[1]), dtype=np.int64)
     count = stretches(items, items.shape[1], bounds)
     return np.array([gap_from(int(rows.invoked[at]), bounds, count) for at in empties], np.int64)
 
 
 def ops_there(rows: Rows, items: Int64s, empty: int) -> set[int]:
-    """Return puts and takes that prove the container was never empty during the take ``empty``."""
+    """Return puts and takes that prove the container held an item throughout the op ``empty``."""
     begin, end = int(rows.invoked[empty]), int(rows.completed[empty])
     return set(ops_of(items, covering(items, begin, end)))
 

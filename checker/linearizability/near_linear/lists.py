@@ -30,8 +30,11 @@ from hearsay.histories.values import identity
 
 UNSEEN: Final = -1
 ODD: Final = -2
-"""Markers in the result of ``places``: UNSEEN for the append of an element that no read shows, ODD
-for a read that is not a prefix of the longest."""
+"""Markers in the result of ``places``.
+
+UNSEEN marks the append of an element that no read shows. ODD marks a read that is not a prefix of
+the longest list read.
+"""
 
 _CALLS: Final = ("append", "read")
 _APPEND, _READ = range(2)
@@ -74,8 +77,8 @@ def places(rows: Rows) -> Int64s:
     ``UNSEEN`` for an append that no read shows and for an indeterminate read, and ``ODD`` for a
     read that is not a prefix of the longest.
 
-    The algorithm needs to know no more about the lists. Code that receives them one by one should
-    keep only the longest of each key and these numbers.
+    These numbers are all that the algorithm needs to know about the lists. So a streaming caller
+    need keep only them and the longest list of each key.
     """
     place = np.full(rows.row.size, UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -103,12 +106,12 @@ def places(rows: Rows) -> Int64s:
 
 
 def tuple_of(value: Value) -> tuple[Scalar, ...]:
-    """Return the elements that were read; None is an empty list."""
+    """Return the elements of a read's answer; anything but a tuple counts as an empty list."""
     return value if isinstance(value, tuple) else ()
 
 
 class Numbers:
-    """A table from values to their numbers that tells types apart (1 is not True)."""
+    """A map from values to their indices in ``Rows.values`` that keeps 1, True and 1.0 distinct."""
 
     def __init__(self, values: Sequence[Value], numbers: Int64s) -> None:
         self._numbers = numbers.tolist()
@@ -127,12 +130,12 @@ class Numbers:
 
 
 def is_plain(kinds: set[type]) -> bool:
-    """Return whether ``==`` tells values of these types apart; it confuses 1, True and 1.0."""
+    """Return whether ``==`` is safe for these types: at most one of bool, int and float occurs."""
     return len(kinds & {bool, int, float}) <= 1
 
 
 def same_prefixes(longest: tuple[Scalar, ...], lists: Sequence[tuple[Scalar, ...]]) -> list[bool]:
-    """Return which lists are prefixes of the longest, also comparing the types of elements."""
+    """Return for each list whether it is a prefix of ``longest``; element types must match too."""
     kinds = {kind for each in lists for kind in set(map(type, each))}
     if is_plain(kinds):
         return [longest[: len(each)] == each for each in lists]
@@ -160,10 +163,10 @@ def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> 
 
 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Return the clash for the violation ``code``, in which the rows ``core`` conflict.
+    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
 
-    The evidence also includes a read that shows the order of their elements, and the appends of all
-    elements returned by any read in the evidence.
+    If ``core`` has appends whose elements were seen, the evidence also gets a read that shows those
+    elements. It further gets the append of every element that a read in the evidence returned.
     """
     named = [at for at in core if at >= 0]
     low, high = rows.span(key)

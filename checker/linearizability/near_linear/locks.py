@@ -92,7 +92,10 @@ _NEVER: Final = -1
 
 
 def _integers(rows: Rows, numbers: Int64s) -> Int64s:
-    """Look up ``numbers`` in ``rows.values``; a value not in 0..2**31 - 1 gives ``_NO_INTEGER``."""
+    """Return the integers at the indices ``numbers`` of ``rows.values``.
+
+    Any value that is not an integer from 0 to 2**31 - 1 becomes ``_NO_INTEGER``.
+    """
     used = np.unique(numbers)
     table = np.full(len(rows.values) + 1, _NO_INTEGER, dtype=np.int64)
     for number in used[used >= 0].tolist():
@@ -115,7 +118,10 @@ def _answer(rows: Rows, key: int, moment: Int64s, code: int, core: list[int]) ->
 
 
 def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clash:
-    """Return the clash at row ``at``; its evidence is the ``_session`` of each owner involved."""
+    """Return a ``Clash`` for the violation ``code`` that was detected at row ``at``.
+
+    The evidence has the relevant calls (see ``_session``) of each lock owner involved.
+    """
     if code == _UNHELD:
         mine = [other for other in _session(rows, key, at) if other <= at]
         return clash_of(set(mine), [at], _HINTS[code])
@@ -149,8 +155,7 @@ def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clas
 def _session(rows: Rows, key: int, at: int) -> list[int]:
     """Return the rows of the session that contains row ``at``.
 
-    A session is the calls of one owner from a moment when it holds no permit to the next such
-    moment.
+    A session is a run of one owner's calls that begins and ends with that owner holding no permit.
     """
     low, high = rows.span(key)
     mine = (rows.argument[low:high] == rows.argument[at]) & (rows.outcome[low:high] != FAILED)
@@ -200,7 +205,7 @@ def _owners(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, process, owner, wanted, lock,
     latest, held, named, moment, change,
 ):  # fmt: skip
-    """Fill in when each call takes effect (``moment``) and its ``change`` to the permits held.
+    """Compute when each call takes effect (``moment``) and the permits it adds (``change``).
 
     Return ``_FINE``, ``_UNHELD`` for a release of permits not held, or a code in ``_REASONS``.
     """
@@ -242,7 +247,7 @@ def _owners(  # type: ignore[no-untyped-def]
 
 @jit
 def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
-    """Return ``_FINE`` if at most ``permits`` are held at any time and fencing tokens grow."""
+    """Check that at most ``permits`` are held at once and fencing tokens grow; return a code."""
     order = np.empty(high - low, dtype=np.int64)
     many = 0
     # The sort is stable, so releases come first among what happens at one moment.

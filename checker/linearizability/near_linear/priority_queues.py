@@ -173,10 +173,11 @@ def _decide(  # type: ignore[no-untyped-def]
 def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
     """Fill ``moments`` with the earliest time at which each item can be taken.
 
-    Return the first item whose take is blocked throughout by smaller items, or -1 if there is none.
+    Return the first item that cannot be taken, because a smaller item is in the queue during its
+    whole take, or -1 if there is none.
 
-    ``order`` lists the items by priority. The only moments that matter are the bounds of the
-    intervals in which items have to be there.
+    ``order`` lists the items, smallest first. Only the times in the rows PUT_BY and TAKE_FROM need
+    to be considered.
     """
     times = distinct(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
     # From each moment ``last_of`` leads to the next one at which no item so far has to be there.

@@ -150,10 +150,10 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
 
 
 def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Assign the indeterminate takes to items that must have left, earliest deadline first.
+    """Assign the indeterminate takes, as a guess, to the items that had to leave soonest.
 
-    Return the items with these takes filled in, the takes that found nothing, and the indeterminate
-    takes that are left over.
+    Return the ``items`` array with these takes filled in, the rows of the takes that found nothing,
+    and the rows of the indeterminate takes that are left over.
     """
     items, empties, unsure = pair_part(rows, key)
     found_nothing = np.stack((rows.invoked[empties], rows.completed[empties]))
@@ -236,7 +236,7 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _overtaken(items, many, named):  # type: ignore[no-untyped-def]
-    """Return ``ORDER`` if some item went in before another one and came out after it."""
+    """Return ``ORDER`` if some item went in before another and came out after it, else ``FINE``."""
     order = ascending(items[PUT_BY, :many])
     at, last = 0, -1
     for item in range(many):
@@ -258,8 +258,8 @@ def _overtaken(items, many, named):  # type: ignore[no-untyped-def]
 def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[no-untyped-def]
     """Check that indeterminate takes can account for all items that were skipped.
 
-    An item was skipped if nobody was seen to take it, but an item behind it was taken. Return
-    ``FINE`` or ``UNTAKEN``, and the number of skipped items.
+    An item was skipped if no answered take returned it, but an item behind it was taken. Return a
+    pair: ``FINE`` or ``UNTAKEN``, and the number of skipped items.
     """
     # ``earliest[i]`` is the item whose take ended first, among the items from i on.
     earliest = np.empty(many + 1, dtype=np.int64)
@@ -299,7 +299,7 @@ def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[n
 
 @jit
 def _line_up(items):  # type: ignore[no-untyped-def]
-    """Return the items in an order that both their puts and their takes allow.
+    """Return the items in a FIFO order that agrees with the timing of both puts and takes.
 
     An item may be next when no other remaining item must go in or come out before it. Once true,
     this stays true, since items are only removed.
@@ -340,7 +340,8 @@ def _line_up(items):  # type: ignore[no-untyped-def]
 def _settle(order, segment, moments, items, puts, takes):  # type: ignore[no-untyped-def]
     """Fill ``puts`` and ``takes`` with the earliest times that keep the items in ``order``.
 
-    The queue must be empty at the sorted ``moments``; ``segment[item]`` of them precede the put.
+    ``moments`` has the sorted times at which the queue must be empty. ``segment[item]`` says how
+    many of these times come before the item's put.
     """
     put, take = START, START
     for at in range(order.size):

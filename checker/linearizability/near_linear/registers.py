@@ -56,9 +56,9 @@ _HINTS: Final = {
 def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its register are linearizable.
 
-    The algorithm covers reads, writes and compare-and-sets that answer what they found, if each
-    value that was seen can have been installed in one way only. In other histories it finds some
-    violations (``clash``).
+    The algorithm covers reads, writes, and compare-and-sets that return the value they found. Each
+    value that was seen must have only one possible source; otherwise the algorithm can still find
+    some violations (see ``clash``), but cannot prove linearizability.
 
     Correctness: An operation that saw a value follows the one that installed it, without another
     installation in between. A compare-and-set follows all operations that saw the value it
@@ -96,8 +96,8 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 def _is_ambiguous(rows: Rows, kind: Int64s, first: int) -> bool:
     """Return whether a value that was seen may have been installed twice (the code ``_TWICE``).
 
-    This test avoids compiling the kernel only to get that code.  Return False if the kernel has
-    another reason to refuse the history.
+    This shortcut avoids compiling the kernel only to get that code. Return False if the history has
+    an unsupported operation or answer, which the kernel reports with another code.
     """
     seeing = (rows.outcome == OK) & (kind != _WRITE)
     if (kind < 0).any() or (rows.result[seeing] < 0).any():
@@ -122,10 +122,10 @@ def _answer(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Ans
 
 
 def _violation(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Clash:
-    """Return the clash for the violation ``code``, in which the rows ``core`` conflict.
+    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
 
-    The evidence also includes the operations that installed the values seen, and for each
-    indeterminate operation those that saw its value and so prove that it happened.
+    The evidence also includes the writes of all values that its ops saw. For each indeterminate
+    write in it, it includes an op that saw the written value, as proof that the write happened.
     """
     low, high = rows.span(key)
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
@@ -283,11 +283,14 @@ def _walk(  # type: ignore[no-untyped-def]
     """Compute the zone of each chain; return ``_FINE`` unless a chain is impossible by itself.
 
     A chain is a write (or the initial value), the compare-and-sets that build on it, and the reads
-    of their values. Each row has a column in ``zones``. At the row of a chain that was invoked
-    last, ``zones[0]`` is the row completed first (-1 for the chain of the initial value, -2 where
-    no chain ends), ``zones[1]`` the beginning of the zone, and ``zones[2]`` the write that the
-    chain begins with (-1 for the initial value). At a row that installed a value, ``zones[3]`` is
-    the first write of its chain and ``zones[4]`` its position there.
+    of their values. ``zones`` has one column per op.
+
+    The column of a chain's last-invoked op describes the chain: ``zones[0]`` is its first op to
+    complete, ``zones[1]`` that completion time, and ``zones[2]`` its write. For the chain of the
+    initial value these are -1, START and -1. In all other columns, ``zones[0]`` is -2.
+
+    In the column of an op that wrote a value, ``zones[3]`` is the write that starts its chain, and
+    ``zones[4]`` is the op's position in the chain.
     """
     seen, claim = scratch[_SEEN], scratch[_CLAIM]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]
@@ -345,10 +348,10 @@ def _walk(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _compare(low, high, invoked, zones, named):  # type: ignore[no-untyped-def]
-    """Return ``_ZONES`` if some zone must come both before and after another.
+    """Return ``_ZONES`` if some zone must come both before and after another, else ``_FINE``.
 
-    Zones that run forward must not overlap, so they end in the order of their rows. One that runs
-    backward can then lie only within the first forward zone that ends after it.
+    Forward zones must not overlap, so each is compared with the one that ends before it. A backward
+    zone is compared with the first forward zone that ends after it, as no other can contain it.
     """
     ends = np.empty(high - low, dtype=np.int64)
     forward = 0
@@ -389,12 +392,12 @@ def _place(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, expected, result, values, first,
     point,
 ):  # fmt: skip
-    """Fill ``point`` with the place of each row in a linearization.
+    """Fill ``point`` with a four-part sort key for each row; sorting by it gives a linearization.
 
-    The columns are the time of its chain, 1 if the chain's zone runs forward, the chain, and the
-    depth in it (-1 if the row is left out). A forward zone is placed where it begins. A backward
-    one is placed where its last operation begins, or at the end of the forward zone that contains
-    this moment.
+    The parts are: the time at which the row's chain (see ``_walk``) is placed, 1 if the chain has a
+    forward zone, the chain's number, and the row's rank in the chain (-1 if the row is left out). A
+    forward zone is placed at its beginning. A backward zone is placed at its last invocation, or,
+    if a forward zone contains that moment, at the end of that forward zone.
     """
     scratch = np.full((6, values + 3), -1, dtype=np.int64)
     zones = np.empty((5, kind.size), dtype=np.int64)

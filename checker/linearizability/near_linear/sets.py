@@ -33,8 +33,11 @@ from hearsay.histories.op import FOREVER
 
 UNSEEN: Final = -1
 ODD: Final = -2
-"""Markers in the result of ``places``: UNSEEN for an addition that no read shows, ODD for a read
-that is malformed or lacks an element of another read that is no larger."""
+"""Markers in the result of ``places``.
+
+UNSEEN marks an addition that no read shows. ODD marks a read that is malformed, or that lacks an
+element of a smaller or equally large set that was read.
+"""
 
 _CALLS: Final = ("add", "read", "remove", "contains")
 _ADD, _READ, _REMOVE, _CONTAINS = range(4)
@@ -112,10 +115,10 @@ def places(rows: Rows) -> tuple[Int64s, Int64s]:
 
 
 def _chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
-    """Arrange the answers of reads as a chain of sets, each of which contains those before.
+    """Sort the sets in ``answers`` into a chain in which each set contains the previous one.
 
-    Return the position of each answer, ``ODD`` if it fits nowhere, and the new elements at each
-    position.
+    Return each answer's position in the chain (``ODD`` if it does not fit), and for each position
+    the elements that are new there.
     """
     position = np.full(len(answers), ODD, dtype=np.int64)
     news: list[list[Scalar]] = []
@@ -184,7 +187,7 @@ def _answer(
 
 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Return the clash for the violation ``code``, in which the rows ``core`` conflict.
+    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
 
     The evidence also includes reads that show in what order elements were added, and all additions
     of elements in these reads.
@@ -273,7 +276,7 @@ def _grown(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, place, fresh,
     by_value, named, moment, step,
 ):  # fmt: skip
-    """Return the result code for a set that was read whole and from which nothing was removed.
+    """Judge a set that only grows and was read whole; return ``_FINE`` or an error code.
 
     Fill ``moment`` with the earliest time at which each operation can take effect, and ``step``
     with its rank among the operations at that time, or -1 if it did not happen.
@@ -324,12 +327,12 @@ def _sort_out(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, argument, truth, place, fresh,
     by_value, level, named, moment, step,
 ):  # fmt: skip
-    """Note who added, found and missed each element, and fill in the level of each operation.
+    """Record which ops added, found and missed each element (``by_value``), and fill ``level``.
 
-    A level is a rank in the required order. Additions first shown by the p-th smallest set read get
-    level ``2 p``, and the reads of that set ``2 p + 1``. Other additions that happened get the next
-    level after all these, and an even higher number means that the row has no level. Return a code,
-    and the number of distinct sets.
+    An op's level is its rank in the order that the reads impose. The reads of the p-th smallest set
+    get level ``2 p + 1``, and the additions of elements that first appear in that set get ``2 p``.
+    Other additions that happened get ``2 sets``, and all remaining ops ``2 sets + 1``, where
+    ``sets`` is the number of distinct sets read. Return a result code, and ``sets``.
     """
     adder, found, missed = by_value[0], by_value[1], by_value[2]
     sets = 0
@@ -379,7 +382,7 @@ def _sort_out(  # type: ignore[no-untyped-def]
 def _one_by_one(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, by_value, named, moment, step
 ):
-    """Return the result code for a set that was never read whole, judging each element by itself.
+    """Judge a set that was never read whole, element by element; return ``_FINE`` or an error code.
 
     The code is ``_AMBIGUOUS`` if any element may have been added twice. Sorting the rows by the
     ``moment`` and ``step`` filled in here gives a linearization; step -1 means "left out".
@@ -436,8 +439,8 @@ def _sum_up(  # type: ignore[no-untyped-def]
 ):
     """Record in ``by_value`` which operations added, removed or may have removed each element.
 
-    Also record the first to complete and the last to begin among the operations that prove it was
-    in the set. Return ``_FINE``, ``_AMBIGUOUS``, ``_PHANTOM`` or ``_TWICE``.
+    Among the operations that prove an element was in the set, also record the first to complete and
+    the last to begin. Return ``_FINE``, ``_AMBIGUOUS``, ``_PHANTOM`` or ``_TWICE``.
     """
     adder, remover, maybe, added_by, there_until, adders = by_value
     for at in range(low, high):

@@ -118,10 +118,10 @@ def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
     """Find an order of pushes and pops, or a group of items that has no such order.
 
     Returns:
-        The steps in order, ``item + 1`` where an item goes in and ``-1 - item`` where it comes
-        out; a group of items of which none can be at the bottom (empty on success); and for each
-        step that puts an item into an empty stack the moment from which the stack must hold
-        something (START for other steps).
+        Three arrays. The first lists the steps in order: ``item + 1`` for a push, ``-1 - item`` for
+        a pop. The second has items of which none can be at the bottom; it is empty on success. The
+        third has an entry per step: for a push onto an empty stack, the time from which the stack
+        cannot be empty, and otherwise START.
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -202,10 +202,10 @@ def _held(items, many):  # type: ignore[no-untyped-def]
 def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
     """Order the pushes and pops by repeatedly removing an item that can be at the bottom.
 
-    ``items`` comes from ``_held``; row PUT becomes -1 for removed items. A *piece* is a range of
-    items. It is split before an item if no earlier item must still be on the stack at that item's
-    PUT_BY. Fill ``steps`` and ``since`` as ``_unstacked`` returns them. Return the number of steps,
-    and the bounds of a piece in which no item can be at the bottom (0, 0 if there is none).
+    ``items`` comes from ``_held``; PUT is set to -1 for removed items. Fill ``steps`` and ``since``
+    like the first and third result of ``_unstacked``. A *piece* is an index range of items, split
+    wherever the stack may be empty. Return the number of steps, and the bounds of a piece in which
+    no item can be at the bottom (0, 0 if there is none).
     """
     many = items.shape[1]
     covered = np.zeros(many + 1, dtype=np.int64)

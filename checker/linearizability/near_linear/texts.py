@@ -38,9 +38,10 @@ _TWICE: Final = -1
 
 
 class _Made(NamedTuple):
-    """The origin of a text: ``row`` wrote it, or appended to the text ``before``.
+    """The origin of a text: the op in ``row`` made it by appending to ``before``.
 
-    ``reader`` is the row of a read whose answer begins with this text.
+    If ``before`` is None, that op wrote the whole text. ``reader`` is the row of a read whose
+    answer begins with this text.
     """
 
     row: int
@@ -49,7 +50,7 @@ class _Made(NamedTuple):
 
 
 class _Calls(NamedTuple):
-    """The columns of a history: kind of call, outcome, and number of the text given or answered."""
+    """One entry per row: kind of call, outcome, and index in ``Rows.values`` of the op's text."""
 
     kind: list[int]
     outcome: list[int]
@@ -135,8 +136,8 @@ class _Key:
     def _explain(self, text: str, reader: int) -> Answer[Clash] | None:
         """Record which write and appends produced the text that row ``reader`` read.
 
-        Return None on success, ``Undecided`` if that is ambiguous, or a ``Clash`` if it is
-        impossible.
+        Return None on success, ``Undecided`` if the text can be composed in several ways, or a
+        ``Clash`` if no composition is consistent.
         """
         whole = text
         while text != self._initial and text not in self._made:
@@ -164,7 +165,7 @@ class _Key:
         return _AMBIGUOUS if text == self._initial and is_written else None
 
     def _ends(self, text: str) -> list[str]:
-        """Return the appended texts with which ``text`` ends."""
+        """Return the arguments of appends that are suffixes of ``text``."""
         ends = (text[-size:] for size in self._lengths if size <= len(text))
         return [end for end in ends if end in self._makers[_APPEND]]
 
@@ -182,9 +183,9 @@ class _Key:
         return possible[text]
 
     def stale_read(self, rows: Rows) -> Clash | None:
-        """Return a read that lacks the newest change which had ended before the read began.
+        """Return a ``Clash`` if a read misses the newest change completed before it, or None.
 
-        Such a read is right only if its text begins with a write that may have followed the change.
+        A read is not stale if its text begins with a write that may have followed the missed op.
         """
         invoked = dict(zip(self._rows, rows.invoked[self._rows].tolist(), strict=True))
         ended = dict(zip(self._rows, rows.completed[self._rows].tolist(), strict=True))

@@ -35,9 +35,10 @@ def touching(rows: Rows) -> Int64s:
 def spread(rows: Rows, keys: Sequence[int]) -> Rows:
     """Replace the times of these keys by ranks, so that no two operations of a process touch.
 
-    At one moment, invocations come first, then completions, then the invocations of processes
-    whose previous operation ended at that moment, and so on. All precedences remain. Some
-    operations of different processes that touched now precede each other, too.
+    Events at the same time are ranked in this order: invocations, then completions, then the
+    invocations of processes whose previous operation ended at that time, and so on. An operation
+    that preceded another still does. In addition, some operations of different processes that only
+    touched now come one strictly after the other.
     """
     pieces = [np.arange(*rows.span(key)) for key in keys]
     sizes = [piece.size for piece in pieces]

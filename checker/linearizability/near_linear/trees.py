@@ -18,7 +18,7 @@ from hearsay.checker.kernels.jit import inner_jit
 from hearsay.checker.linearizability.near_linear.base import START
 
 NOWHERE: Final = 2**40
-"""An amount larger than all possible subtractions: adding it keeps a number from reaching zero."""
+"""A huge number: adding it to an entry keeps ``first_zero`` from ever finding that entry."""
 
 
 @inner_jit
@@ -47,7 +47,7 @@ def put(tree, at, number):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def greatest(tree, low, high):  # type: ignore[no-untyped-def]
-    """Return the position of the greatest number in ``low..high - 1``, which must not be empty."""
+    """Return the position of the greatest number in the non-empty range ``low..high - 1``."""
     size = tree.size // 2
     left, right = low + size, high + size
     best = left
@@ -71,7 +71,7 @@ def greatest(tree, low, high):  # type: ignore[no-untyped-def]
 def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
     """Return a segment tree for range minima, and an array for its lazy range additions.
 
-    An addition is noted at the topmost entries that it covers; the entries below do not change.
+    An addition to a range is recorded only at the highest nodes that lie wholly within the range.
     """
     size = 1
     while size < numbers.size:
@@ -111,9 +111,9 @@ def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def first_zero(tree, delta):  # type: ignore[no-untyped-def]
-    """Return the position of the first zero in a ``tree_of_sums``, or else its number of leaves.
+    """Return the position of the first zero, or the number of leaves if there is no zero.
 
-    No number may be less than zero.
+    The tree comes from ``tree_of_sums``. The caller must ensure that no number is negative.
     """
     size = tree.size // 2
     if tree[1] != 0:

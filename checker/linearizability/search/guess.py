@@ -18,7 +18,7 @@ _GUESSES_PER_OP: Final = 4
 
 
 def guess_order(ops: Sequence[Op], model: Model[State], budget: Budget) -> list[int] | None:
-    """Return a linearization of one object's ops, as their indices; None if none was found soon.
+    """Return a linearization of one object's ops as op indices, or None if a short search fails.
 
     ``ops`` must be ascending by index.  Cost: O(n) configurations, each with a mask of n bits.
     """
@@ -57,7 +57,8 @@ def guess_order(ops: Sequence[Op], model: Model[State], budget: Budget) -> list[
 def _candidates(ops: Sequence[Op], answered: int, done: int) -> Iterator[int]:
     """Yield the positions of the ops that may come next, the answered ones first.
 
-    The first ``answered`` ops are answered.  ``done`` has a bit for each op that is linearized.
+    ``ops[:answered]`` are the answered ops, and the rest are indeterminate. ``done`` is a bitmask
+    of the positions that are already linearized.
     """
     deadline = FOREVER
     busy: set[ProcessId] = set()

@@ -23,9 +23,9 @@ from hearsay.histories.op import Op, answer_of
 
 @dataclass(slots=True)
 class _Demand:
-    """The operations that still have to find one value.
+    """The answered operations that saw a given value and have not returned yet in the search.
 
-    ``to_come`` counts those not invoked yet; ``open`` has the bits of those that are open.
+    ``to_come`` counts those not invoked yet; ``open`` is a bitmask of those in flight.
     """
 
     to_come: int = 0
@@ -47,10 +47,10 @@ class LookAhead:
             if value is not None and installers[value] == 1:
                 self._demands.setdefault(value, _Demand()).to_come += 1
         self.hidden = 0
-        """The bits of the open writes whose value nobody needs."""
+        """A bitmask of the writes in flight whose value no operation needs."""
 
     def invoked(self, op: Op, bit: int) -> None:
-        """Note that an answered op was invoked.  The search knows it by ``bit`` from now on."""
+        """Note that an answered op was invoked; ``bit`` stands for it in bitmasks from now on."""
         demand = self._demands.get(self._found(op))
         if demand is not None:
             demand.to_come -= 1
@@ -68,13 +68,13 @@ class LookAhead:
     def is_dead(self, left: Hashable, linearized: int) -> bool:
         """Return whether some answer becomes impossible if the value ``left`` is replaced now.
 
-        ``linearized`` has the bits of the open ops that the configuration has linearized.
+        ``linearized`` is a bitmask of the ops in flight that have already taken effect.
         """
         demand = self._demands.get(left)
         return demand is not None and (demand.to_come > 0 or bool(demand.open & ~linearized))
 
     def is_blind(self, op: Op) -> bool:
-        """Return whether the op replaces the value, whatever the value was."""
+        """Return whether ``op`` overwrites the value unconditionally, as a plain write does."""
         answer = answer_of(op)
         return (
             self._model.needs(op.call, answer) is None

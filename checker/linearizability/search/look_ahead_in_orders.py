@@ -38,7 +38,7 @@ def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
 class _LookAheadList(AppendList):
     """A list that refuses an append that contradicts the longest list read.
 
-    A list only grows, so at any time it is a prefix of the longest list read, or begins with it.
+    A list only grows, so each of its states is a prefix or an extension of the longest list read.
     """
 
     def __init__(self, ops: Sequence[Op]) -> None:
@@ -62,9 +62,9 @@ class _LookAheadList(AppendList):
 class _LookAheadQueue(Queue):
     """A queue that refuses steps that contradict the dequeues in the history.
 
-    An element cannot be queued behind one that came out later, and an element that an answered
-    dequeue returned was taken by no other dequeue.  Both rules apply only to elements that were
-    enqueued once and returned at most once.
+    It has two rules. An element cannot be enqueued behind one that was dequeued later. And an
+    indeterminate dequeue cannot take an element that an answered dequeue returned. Both rules apply
+    only to elements that were enqueued once and returned at most once.
     """
 
     def __init__(self, ops: Sequence[Op]) -> None:

@@ -38,16 +38,15 @@ if TYPE_CHECKING:
     from hearsay.histories.columns import Int64s
 
 Trail: TypeAlias = "tuple[int, Trail] | None"
-"""The indices linearized so far, as a linked list, last first.  None at the start and when not
-traced."""
+"""A linked list of the op indices linearized so far, newest first; None if empty or untraced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadEnd:
-    """One way to explain everything before the stuck operation, and why it ends there.
+    """A state that was possible when the search got stuck, and why the next op does not fit it.
 
-    ``state`` is the state reached, ``reason`` says why the operation cannot follow, and
-    ``order`` is the linearization so far, if the search was traced.
+    ``state`` describes the state, and ``reason`` says why ``Stuck.op`` cannot follow. ``order`` has
+    the op indices of a linearization that leads there, if the search was traced.
     """
 
     state: str
@@ -57,16 +56,16 @@ class DeadEnd:
 
 @dataclass(frozen=True, slots=True)
 class Counted:
-    """A proof by counting: a value was found more often than operations can have installed it.
+    """A proof by counting: the object changed to some value more often than that was written.
 
-    The value was found, then another one, then the first again, and so on.  Each time some
-    operation must have reinstalled it.
+    Operations saw another value, then this value, then another, then this one again, and so on.
+    Each such change needs a write of its own.
 
     Attributes:
-        others: An operation that had found another value before each appearance; None if the object
-            began with another value.
-        seers: An operation that found the value after each appearance.
-        bringers: All operations that may have installed the value: fewer than its appearances.
+        others: One op per change, which saw another value before it; None stands for the initial
+            value.
+        seers: One op per change, which saw the value after it.
+        bringers: All ops that may have written the value; there are fewer of them than changes.
     """
 
     others: tuple[Op | None, ...]
@@ -123,11 +122,10 @@ class Stuck(NotLinearizable):
 
 
 _LANE: Final = 24
-"""The width in bits of each counter in ``_Entry.used``.  The top bit is a guard: see
-``_covers``."""
+"""The width in bits of each counter in ``_Entry.used``; ``_covers`` uses the top bit as a guard."""
 
 _COMPARED_AT_ONCE: Final = 32
-"""This many comparisons cost about as much as making a configuration, and count as one."""
+"""The number of comparisons that are charged to the budget as one configuration."""
 
 _LOOKS_AT_CLOCK_EVERY: Final = 256
 
@@ -142,12 +140,12 @@ def search(
 ) -> Answer[Stuck]:
     """Decide whether the operations of one object are linearizable.
 
-    Failed operations count as never called, indeterminate ones as optional from their invocation
-    on.  Intervals are closed, so that two which touch overlap; but a process's own operations
-    keep their order.
+    Failed operations are ignored. An indeterminate one may take effect at any time after its
+    invocation, or never. If one operation ends just as another begins, they count as concurrent,
+    unless they belong to the same process.
 
     Args:
-        ops: Ascending by index; they keep the laws of ``Op``.
+        ops: The operations, ascending by index. They must obey the laws in ``Op``'s docstring.
         model: The sequential specification of the object.
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
@@ -179,7 +177,7 @@ def _relevant(ops: Sequence[Op], model: Model[State]) -> list[Op]:
 
 
 def _noticed(certain: Sequence[Op], optional: Sequence[Op], model: ValueModel) -> list[Op]:
-    """Return the indeterminate ops whose value was seen, or is needed by another such op."""
+    """Return the ``optional`` ops whose value a ``certain`` op saw, directly or via a cas chain."""
     seen = {model.needs(op.call, op.outcome) for op in certain if isinstance(op.outcome, Ok)}
     installers: dict[Hashable, list[Op]] = {}
     for op in optional:
@@ -218,9 +216,9 @@ class OpenSearch(Generic[State]):
             self._search.invoke(op, predecessor)
 
     def complete(self, op: Op) -> Stuck | Undecided | None:
-        """Handle the completion of ``op``; return what is wrong with its answer, or None.
+        """Handle the completion of ``op``; return None if its answer can be explained.
 
-        If the result is not None, the search is over.
+        Otherwise return ``Stuck``, or ``Undecided`` if the budget ran out; the search is then over.
         """
         found = self._search.complete(op, self._returned)
         self._returned += 1
@@ -231,8 +229,8 @@ class OpenSearch(Generic[State]):
 class _Kind:
     """Indeterminate operations with equal calls, which are interchangeable.
 
-    ``after`` is the bit of an open operation of the same process that must come first, or 0.  A
-    kind with such an operation has one member only.
+    If an op must follow an open op of its own process, it gets a ``_Kind`` to itself, and ``after``
+    is the bit of that earlier op. Otherwise ``after`` is 0.
     """
 
     number: int
@@ -244,8 +242,8 @@ class _Kind:
 class _Entry:
     """The part of a configuration that rule 4 (see the module's docstring) compares as subsets.
 
-    ``owed`` has a bit for each open observer that is not satisfied yet; ``used`` has a lane of
-    bits for each kind of indeterminate operation, with the number used.
+    ``owed`` is a bitmask of the open observers that are not linearized yet. ``used`` packs one
+    counter per ``_Kind``: how many of its indeterminate operations have taken effect.
     """
 
     owed: int
@@ -255,15 +253,15 @@ class _Entry:
 
 _Where = TypeVar("_Where", bound=Hashable)
 _Frontier: TypeAlias = dict[tuple[_Where, int], list[_Entry]]
-"""The least entries for each pair of a state and the bits of open mutators that took effect."""
+"""A set of configurations: maps (state, bitmask of mutators done) to its least entries (rule 4)."""
 
 
 @dataclass(slots=True)
 class _Wave(Generic[State]):
-    """The search, at one return, for configurations that have linearized the op with ``bit``.
+    """The working data for one return: every configuration must now linearize the returning op.
 
-    ``goal`` holds the configurations that have linearized it, ``passed`` those that have not yet,
-    and ``work`` the members of ``passed`` to expand.
+    ``bit`` stands for that op. ``goal`` holds the configurations that have linearized it,
+    ``passed`` those that have not yet, and ``work`` is the queue of ``passed`` ones to expand.
     """
 
     bit: int
@@ -322,7 +320,7 @@ class _Search(Generic[State]):
         return Linearizable(lambda: _as_array(_order(trail)), self._explored)
 
     def complete(self, op: Op, returned: int) -> Stuck | Undecided | None:
-        """Handle a completion with a budget of its own; ``returned`` ops completed before it."""
+        """Handle a completion with a fresh budget; ``returned`` counts the earlier completions."""
         self._explored, self._look_at_clock = 0, _LOOKS_AT_CLOCK_EVERY
         return self._complete(op, returned)
 
@@ -414,10 +412,7 @@ class _Search(Generic[State]):
     def _keep_least(
         self, frontier: _Frontier[State], state: State, done: int, entry: _Entry
     ) -> bool:
-        """Add the configuration, unless one at least as good is there.
-
-        Return whether it was added.
-        """
+        """Add the configuration unless rule 4 makes it redundant; return whether it was added."""
         entries = frontier.setdefault((state, done), [])
         self._explored += len(entries) // _COMPARED_AT_ONCE
         if any(self._covers(other, entry) for other in entries):
@@ -480,7 +475,7 @@ class _Search(Generic[State]):
         return self._look_ahead is not None and self._look_ahead.is_dead(left, linearized)
 
     def _hidden_before(self, op: Op, done: int, linearized: int) -> int:
-        """Return the bits of the open writes that nobody reads and that ``op`` can overwrite."""
+        """Return a bitmask of the unread open writes that can take effect just before ``op``."""
         if self._look_ahead is None or not self._look_ahead.is_blind(op):
             return 0
         hidden = self._look_ahead.hidden & ~done & ~self._bits[op.index]
@@ -552,7 +547,7 @@ def _events(ops: Sequence[Op]) -> Iterable[tuple[bool, Op]]:
 
 
 def _tied_predecessors(ops: Sequence[Op]) -> dict[int, int]:
-    """Map an op's index to that of its process's previous op, where the two touch in time."""
+    """Map op indices to the index of the same process's previous op, if no time lies between."""
     latest: dict[ProcessId, tuple[int, Nanos]] = {}
     tied: dict[int, int] = {}
     for op in ops:

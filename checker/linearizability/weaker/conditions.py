@@ -47,7 +47,7 @@ class WeakerChecker:
     Attributes:
         model: The sequential specification of every object.
         condition: The consistency condition to check.
-        staleness_max_ns: The bound of ``BOUNDED_STALENESS``.
+        staleness_max_ns: The greatest staleness of a read that ``BOUNDED_STALENESS`` allows.
         timed: True if the history has real times, and not only an order. Without real times nobody
             knows how stale a read was.
     """

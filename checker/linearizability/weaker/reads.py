@@ -31,11 +31,11 @@ _SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, 
 """The papers that define conditions, by kind of anomaly; all others are in Lamport 1986."""
 
 Judge = Callable[["RegisterWrites", Op], str | None]
-"""Returns why a read is wrong, ``None`` if it is right, or ``UNJUDGED``."""
+"""A callback that returns why a read is wrong, ``None`` if it is right, or ``UNJUDGED``."""
 
 
 class RegisterWrites:
-    """The writes of one register, and what is certain about their order."""
+    """An index of one register's writes, which tells when each value may have been current."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         self._model = model
@@ -68,7 +68,10 @@ class RegisterWrites:
         return self.seen(op) == self._model.initial
 
     def overwritten_at(self, write: Op | None) -> Nanos:
-        """Return when it was certain that ``write`` (None: the initial value) was overwritten."""
+        """Return the time by which ``write`` was certainly overwritten, or ``FOREVER``.
+
+        Pass None to ask about the initial value.
+        """
         ended = _START if write is None else write.completed
         later = bisect_right(self._starts, ended)
         return self._earliest_end[later] if later < len(self._starts) else FOREVER
@@ -76,7 +79,7 @@ class RegisterWrites:
     def fresh_until(self, op: Op) -> Nanos | None:
         """Return the last moment at which the value that ``op`` saw may have been current.
 
-        The result is None if nobody had begun to write it when ``op`` ended.
+        Return None if it is not the initial value and no write of it began before ``op`` ended.
         """
         ends = [self.overwritten_at(write) for write in self.sources(op)]
         if self.is_initial(op):
@@ -137,19 +140,22 @@ def fresher_than(bound: Nanos) -> Judge:
 
 @dataclass(slots=True)
 class _Newest:
-    """The latest write that one process has seen of one key, and the op that saw it."""
+    """The newest value that one process has seen of one key, for checking monotonic reads.
+
+    The process has seen a value whose writes all began at or after ``began``; the op ``by`` saw it.
+    """
 
     began: Nanos = _START
     by: Op | None = None
     left: dict[Hashable, Op] = field(default_factory=dict)
-    """Each value seen before the present one, with the first op that then saw a different value."""
+    """Maps each value that the process saw replaced to the first op that showed or did that."""
     present: Hashable | None = None
 
 
 def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) -> Verdict:
     """Judge every read of every key by itself, and report the first wrong read of each key.
 
-    Compare-and-sets count as reads of what they found, and as writes if they swapped.
+    A compare-and-set counts as a read of the value it found, and also as a write if it succeeded.
     """
     anomalies: list[Anomaly] = []
     free = 0
@@ -167,7 +173,7 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
 
 
 def _without(exempt: Mapping[str, int], history: History) -> Observations:
-    """Return the observations in ``history``, minus those that ``exempt`` counts by reason."""
+    """Count the observations in ``history``, minus the ``exempt`` ones (counts by reason)."""
     observed = answers_in(history)
     left_out = tuple((reason, count) for reason, count in exempt.items() if count)
     if not left_out:

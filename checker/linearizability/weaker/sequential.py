@@ -23,7 +23,7 @@ from hearsay.histories.op import Op, answer_of
 _LOOKS_AT_CLOCK_EVERY = 256
 _STATES_MAX: Final = 5_000
 _WORK_MAX: Final = 200_000
-"""Operations and configurations to look at in the search for smaller evidence: some seconds."""
+"""The most operations and configurations to examine while shrinking evidence: a few seconds."""
 
 
 def check_sequential(history: History, model: Model[State], budget: Budget) -> Verdict:
@@ -106,7 +106,7 @@ class _Search(Generic[State]):
         return all(not isinstance(op.outcome, Ok) for op in program[done:])
 
     def _after(self, at: _At[State], number: int) -> _At[State] | None:
-        """Return the configuration after the next op of ``programs[number]``; None if none fits."""
+        """Return ``at`` after the next op of ``programs[number]``; None if it has no legal one."""
         program, done = self.programs[number], at.done[number]
         if done == len(program):
             return None
@@ -174,7 +174,7 @@ class _Oracle(Generic[State]):
 
 
 def _minimal(ops: Sequence[Op], model: Model[State], budget: Budget) -> Reduced:
-    """Return a subset that is not sequentially consistent either; minimal if the budget allows."""
+    """Shrink ``ops``, which violate sequential consistency, as far as the budget allows."""
     possible = [op for op in ops if not isinstance(op.outcome, Failed)]
     oracle = _Oracle(possible, model, budget)
     return Reduction(possible, _sources(possible, model), oracle).halved()

@@ -190,9 +190,9 @@ def _flip(guess: Guess, row: Int64s, op: int) -> None:
 
 @bare_inner_jit
 def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
-    """Linearize all observers that fit the state; return the row's deadline.
+    """Linearize all observers that fit the state of ``row``; return the row's deadline.
 
-    The deadline is the first event at which an op returns that the row has not linearized.
+    The deadline is the event number of the earliest return among the ops not yet linearized.
     """
     deadline = np.int64(_NEVER)
     op = row[_FIRST]
@@ -216,7 +216,7 @@ def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
 
 @bare_inner_jit
 def _place(tried: Tried, row: Int64s) -> int:
-    """Return the row's index in the hash table, or a free index for it if the row is new."""
+    """Return the index of ``row`` in the hash table ``places``, or a free index if it is new."""
     key = np.int64(0)
     for word in range(row.size):
         key = mixed(key ^ row[word])
@@ -234,14 +234,14 @@ def _place(tried: Tried, row: Int64s) -> int:
 
 @bare_jit
 def _find_places(tried: Tried) -> None:
-    """Fill an empty hash table with the rows of the pool."""
+    """Rebuild the hash table ``tried.places``, which must be empty, from the rows in ``pool``."""
     for at in range(tried.scalars[POOL]):
         tried.places[_place(tried, tried.pool[at])] = at + 1
 
 
 @bare_inner_jit
 def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) -> bool:
-    """Apply the op to row ``at``, writing to ``scratch``; return whether the op can follow."""
+    """Apply ``op`` to row ``at``, writing to ``scratch``; return false if it cannot come next."""
     row, before = tried.pool[at], np.int64(guess.after[op])
     if guess.observer[op] or _is_done(guess, row, op):
         return False
@@ -258,7 +258,10 @@ def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) ->
 
 @bare_inner_jit
 def _follow_group(mode: int, guess: Guess, tried: Tried, at: int, group: int) -> bool:
-    """Apply a group's next op to row ``at``; return whether it fits and changes the state."""
+    """Apply the next indeterminate op of ``group`` to row ``at``, writing to ``scratch``.
+
+    Return false if no op of the group can follow, or if it would not change the state.
+    """
     row = tried.pool[at]
     place = row.size - (guess.member_from.size - 1) + group
     member = guess.member_from[group] + row[place]
@@ -294,8 +297,8 @@ def _enter(tried: Tried, place: int, deadline: int) -> None:
 def _choose(mode: int, guess: Guess, tried: Tried) -> int:
     """Build the next successor of the path's last row in ``scratch``; backtrack if it has none.
 
-    Return ``FINISHED``, ``STUCK`` if nothing is left to try, or ``STEPS_MISSING``.  Choices are the
-    answered ops, and after them the groups.
+    Return ``FINISHED`` if a successor was built, ``STUCK`` if nothing is left to try, or
+    ``STEPS_MISSING``. The answered ops are tried first, then the groups of indeterminate ops.
     """
     scalars, answered = tried.scalars, guess.begun.size
     while scalars[DEPTH]:

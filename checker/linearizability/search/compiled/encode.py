@@ -36,21 +36,24 @@ from hearsay.histories.op import Op, answer_of
 from hearsay.histories.values import identity
 
 _SHIFT: Final = 2**50
-"""Added to every sum, so that no state is negative: negative numbers are codes of ``rows.step``."""
+"""An offset added to a counter's sums, as ``rows.step`` uses negative states as error codes."""
 _CODES_MAX: Final = 2**31
-"""Codes above this are renumbered, as a code times the number of values must fit into 64 bits."""
+"""The limit above which ``_kinds`` renumbers its codes, to keep them from overflowing 64 bits."""
 _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
 _READ: Final = FUNCTIONS.index("read")
 _BEYOND_COLUMNS: Final = FUNCTIONS.index("transfer")
-"""Calls of this function and of later ones carry more data than the columns hold."""
+"""The first entry of ``FUNCTIONS`` whose calls carry more data than ``Columns`` can hold."""
 
 
 class Steps(Generic[State]):
     """The step function of a model, with states numbered in the order in which they are found."""
 
     def __init__(self, model: Model[State], kinds: Sequence[Op]) -> None:
-        """Start with the initial state as number 0.  ``kinds`` has an example op for each kind."""
+        """Start with the initial state as number 0.
+
+        Ops with the same call and answer are of one *kind*; ``kinds`` has an example of each.
+        """
         self._model = model
         self._kinds = kinds
         self.states: list[State] = [model.initial]
@@ -80,11 +83,11 @@ class Encoded(Generic[State]):
     """The operations of one object as numbers, and the tables to decode them.
 
     Attributes:
-        operations: All but the failed ones.
-        rows: The position of each of them among the ops that were encoded.
-        states: The model's state for each number; None if the numbers are sums.  A number beyond
-            them stands for several states.
-        steps: The model's step function, if the model must be asked.
+        operations: All operations except the failed ones.
+        rows: The position of each of these in the ``ops`` passed to ``encode``.
+        states: The model's state for each state number; None for a counter, whose numbers are sums.
+            A number past the end of this list stands for several states.
+        steps: The model's step function on state numbers; None if the kernel needs no callback.
     """
 
     operations: Operations
@@ -104,9 +107,9 @@ def encode(
     *,
     apart: bool = True,
 ) -> Encoded[State]:
-    """Encode the operations of one object; ``columns`` are those of ``ops``, if they are known.
+    """Encode one object's operations as numbers; pass ``columns`` if they are already computed.
 
-    ``apart`` says whether the elements of a set may be judged as objects of their own.
+    If ``apart`` is true, each element of a set may be judged as a separate object.
 
     Cost: O(n log n), and O(n) steps in Python if there are no columns yet.
     """
@@ -175,9 +178,9 @@ def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
-    """Compute ``Problem.asks``: one number per kind, equal for kinds with equal calls.
+    """Compute ``Problem.asks``: for each op in ``examples``, a number shared by equal calls.
 
-    Without indeterminate operations the numbers are never compared, so each kind gets its own.
+    Without indeterminate operations the numbers are never compared, so each op gets its own.
     """
     if not (columns.outcome > _FAILED).any():  # Only indeterminate operations are compared by it.
         return np.arange(len(examples), dtype=np.int32)
@@ -190,8 +193,8 @@ def _sums(
 ) -> tuple[int, list[tuple[int, int]]] | None:
     """Return a counter's initial sum, and (required sum, amount added) for each kind of op.
 
-    Sums are shifted so that all reachable ones are positive.  If some are too large for that, or an
-    answer is not a sum, the result is None.
+    All sums are offset by ``_SHIFT`` to make them positive. Return None if a sum may be too large
+    for that, or if an answer is not a sum.
     """
     first = model.first_sum
     pairs: list[tuple[int, int]] = []
@@ -233,9 +236,9 @@ def _kinds(
 
 @jit
 def _numbered(codes: Int64s) -> tuple[Int32s, Int64s]:
-    """Number the codes in the order of first use.
+    """Replace the distinct ``codes`` by 0, 1, 2, ... in the order of their first occurrence.
 
-    Return the number of each code, and for each number the position of the first code that has it.
+    Return the renumbered array, and the index of each new number's first occurrence.
     """
     size = 16
     while size < 2 * codes.size:

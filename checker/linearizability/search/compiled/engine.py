@@ -65,23 +65,23 @@ _FIRST_WIDTH: Final = 16
 _WIDER: Final = 4
 """The factor by which the number of configurations kept grows with each attempt."""
 _ATTEMPTS: Final = 4
-"""The number of retries of a stuck search from a recent snapshot, with ever more configurations."""
+"""The number of times that a stuck search retries from a snapshot, keeping more configurations."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
-"""The attempt that begins by looking for a proof by counting, or in the nearby operations."""
+"""The retry before which the shortcuts ``_Run._counted`` and ``_Run._refuted_nearby`` are tried."""
 _FARTHER: Final = 4
 """The factor by which each further attempt starts farther back."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
 """The sizes, in ops, of the stretches before the stuck op that are searched in isolation."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
-"""The number of configurations that may be made for each size: a tenth of a second."""
+"""The most configurations that the search of one such stretch may make: a tenth of a second."""
 _EVENTS_BETWEEN: Final = 256
 """The number of events between two snapshots; the search can go back to a snapshot."""
 _EVENTS_BETWEEN_MAX: Final = 1024
 """The number of events between snapshots while the search is easy.  It is larger because the
 overhead of a kernel call then equals the work of ten events."""
 _EASY_ROWS: Final = 4
-"""The search is easy where it keeps no more configurations than this."""
+"""The search counts as easy while it keeps at most this many configurations."""
 _ROWS_AT_FIRST: Final = 1 << 12
 _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
@@ -89,7 +89,7 @@ WORK: Final = 1 << 17
 GUESSES_PER_OP: Final = 4
 """The configurations per operation that the depth-first search may make in its first turn."""
 _WORK_PER_STATE: Final = 50
-"""The search may make this many times as many configurations as it may keep at one time."""
+"""The limit on configurations made in total, as a multiple of ``Budget.states_max``."""
 
 
 def decide(
@@ -132,10 +132,11 @@ def decide(
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[Refuted]:
-    """Judge each object in ``part`` by itself; return the worst answer, with no linearization.
+    """Judge several objects separately; return the worst answer, with an empty linearization.
 
-    For most objects, setting up a search costs more than running it.  So one depth-first search
-    tries many objects together.  If it fails, the group is halved, down to single objects.
+    ``part`` has the object number of each op. For most objects, setting up a search costs more than
+    running it. So one depth-first search tries many objects together. If it fails, the group is
+    halved, down to single objects.
     """
     assert not traced, "a traced search does not split objects"
     explored = 0
@@ -173,7 +174,7 @@ def _decide_each(
 def _guessed(
     operations: Operations, rows: Int64s, objects: Int64s, budget: Budget
 ) -> Linearizable | None:
-    """Return the answer if a few guesses find an order for all these objects, else None."""
+    """Run a short depth-first search on several objects; None unless it linearizes them all."""
     chain = one_after_another(operations, rows, objects)
     answer = DepthFirst(chain, budget, None).answer_within(GUESSES_PER_OP * chain.kind.size)
     return answer if isinstance(answer, Linearizable) else None
@@ -184,7 +185,7 @@ def decide_from_any_value(
 ) -> Answer[Refuted]:
     """Decide whether a stretch of a register's history is linearizable from some initial value.
 
-    Any of its ``early`` operations may also have taken effect before the stretch began.
+    An operation marked in ``part.early`` may also have taken effect before the stretch began.
     """
     layout = lay_out(part, look_ahead=look_ahead)
     budget = replace(budget, states_max=min(budget.states_max, _NEARBY_STATES_MAX))
@@ -199,9 +200,9 @@ def decide_from_any_value(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Snapshot:
-    """The frontier before an event, to which the search may go back.
+    """A checkpoint of the search: the configurations (``frontier``) just before ``event``.
 
-    ``is_exact`` says whether no configuration had been dropped by then.
+    ``is_exact`` is true if no configuration had been dropped by then.
     """
 
     event: int
@@ -224,7 +225,7 @@ class _OutOfBudget(Exception):
 
 
 class _Run:
-    """One search: the memory of the kernel, and the snapshots to which it may go back."""
+    """One breadth-first search: the kernel's arrays, and the snapshots from which it can retry."""
 
     def __init__(
         self,
@@ -252,7 +253,7 @@ class _Run:
         self.work_max = _WORK_PER_STATE * budget.states_max
         """The number of configurations that may be made in all."""
         self.whole: Operations | None = None
-        """All operations, for proofs by counting or by a stretch; None if those do not apply."""
+        """All operations, for ``_counted`` and ``_refuted_nearby``; None if those do not apply."""
         self.rival: DepthFirst | None = None
         """The depth-first search, which gets as much time as this one."""
         self.foresees = True
@@ -263,7 +264,7 @@ class _Run:
         self._snapshots = [self._exact]
 
     def already(self, slots: Sequence[int]) -> None:
-        """Add an initial row for each subset of these slots, with their ops marked as done."""
+        """Let the ops in ``slots`` optionally start as done: add an initial row for each subset."""
         for slot in slots:
             rows = int(self._memory.scalars[ROWS])
             done = self._memory.frontier[:rows].copy()
@@ -276,7 +277,7 @@ class _Run:
             self._memory.scalars[ROWS] = 2 * rows
 
     def know(self, steps: KnownSteps | None) -> None:
-        """Load all steps of the model, if they are known beforehand."""
+        """Load the model's precomputed state transitions, unless ``steps`` is None."""
         self._memory = with_known(self._memory, steps)
 
     def answer(self) -> Answer[Refuted]:
@@ -306,7 +307,7 @@ class _Run:
         return self._shown or self._refuted()
 
     def _probe(self) -> int:
-        """Search with few configurations; return ``FINISHED``, or ``STUCK`` if that is certain.
+        """Search with few configurations; return ``FINISHED``, or ``STUCK`` for a proven violation.
 
         A stuck search restarts from a recent snapshot and keeps more configurations.  If that does
         not help, it restarts from the last snapshot before any configuration was dropped.
@@ -340,9 +341,10 @@ class _Run:
             self._restore(self._snapshots[-min(_FARTHER ** (attempts - 1), len(self._snapshots))])
 
     def _thoroughly(self, width: int) -> int:
-        """Repeat the search with a growing ``width``; return ``FINISHED`` or a certain ``STUCK``.
+        """Search again, with ever more configurations, until the result is certain.
 
-        Each attempt starts at the last snapshot before any configuration was dropped.
+        Each attempt starts at the last snapshot before any configuration was dropped. ``STUCK`` is
+        returned only if the attempt dropped none.
         """
         while True:
             width = width * _WIDER if 0 < width * _WIDER <= self._budget.states_max else 0
@@ -388,7 +390,10 @@ class _Run:
         return None
 
     def _advance(self, width: int, until: int) -> int:
-        """Run the kernel up to event ``until`` (-1: the end); supply memory and model steps."""
+        """Run the kernel up to event ``until`` (-1: the end); return its status code.
+
+        Give it more memory or model steps whenever it asks. ``width`` is as in ``kernel.advance``.
+        """
         while True:
             status = kernel.advance(
                 self._mode,
@@ -571,7 +576,7 @@ def _new_memory(row_words: int, layout: Layout, traced: bool) -> Memory:
 
 
 def _with_rows(memory: Memory, rows: int) -> Memory:
-    """Return the same memory with larger tables of configurations, which are empty."""
+    """Return ``memory`` with its frontier and pool replaced by empty ones of ``rows`` rows."""
     size = 1
     while size < 2 * rows:
         size *= 2

@@ -34,7 +34,10 @@ from hearsay.histories.columns import Int64s
 
 @bare_inner_jit
 def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
-    """Return whether the row has linearized what must come before the op in this slot."""
+    """Return whether ``row`` has linearized the predecessor (``Problem.after``) of a slot's op.
+
+    The result is also true if the op has no such predecessor.
+    """
     before = np.int64(problem.after[window.slot_op[slot]])
     return before < 0 or is_linearized(problem, window, before, row)
 
@@ -76,7 +79,7 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
 
 @bare_inner_jit
 def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
-    """Return whether an open op that the row has not used can still install the value."""
+    """Return whether some open op that ``row`` has not linearized yet writes ``value``."""
     words = window.masks.shape[1]
     for word in range(words):
         left = window.masks[MUTATORS, word] & ~row[1 + word]
@@ -96,7 +99,7 @@ def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool
 
 @bare_inner_jit
 def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
-    """Return whether someone needs the value ``left`` and nothing can install it again (rule 8)."""
+    """Return whether an op needs the overwritten value ``left`` but cannot get it (rule 8)."""
     # ``in_time <= installed`` means that no further installer of the value is invoked before the op
     # returns, so the op depends on those invoked so far.
     installed = window.installed[left]
@@ -129,10 +132,10 @@ def _hide(problem: Problem, window: Window, row: Int64s) -> None:
 
 @bare_inner_jit
 def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s) -> int:
-    """Append the ops whose bits differ between two rows to ``trail``; return the trail's new end.
+    """Append the ops that row ``new`` has linearized since row ``old`` to the list at ``trail``.
 
-    Bits are compared from word ``first`` on.  The ops are added in the order of invocation,
-    which keeps the order of every process.
+    Return the list's new last entry. ``first`` is the word offset of the bitmask to compare. The
+    ops are added in the order of invocation, which keeps the order of every process.
     """
     last = -1
     while True:
@@ -164,8 +167,8 @@ def _arrive(
 ) -> bool:
     """Add the result of applying ``op`` to row ``source``; return false if the pool is full.
 
-    ``scratch[0]`` holds the new row already, except for its state and the observers that this state
-    satisfies.
+    The caller has built the new row in ``scratch[0]``. This function sets its state to ``after``
+    and linearizes the observers that fit that state.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]
@@ -199,7 +202,7 @@ def _arrive(
 def expand(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
 ) -> bool:
-    """Add to the pool each row that extends row ``at`` by one op; return false if it is full.
+    """Add to the pool each row that extends row ``at`` by one op; return false if out of room.
 
     ``wave_op`` is the op whose return is being processed.
     """
@@ -235,7 +238,7 @@ def expand(
 
 @bare_inner_jit
 def _goes_first(window: Window, row: Int64s, slot: int) -> bool:
-    """Return whether the row has done all ops of the same kind that return earlier (rule 6)."""
+    """Return whether rule 6 lets the op in ``slot`` come next: no equal op left returns earlier."""
     for word in range(window.masks.shape[1]):
         if window.better[slot, word] & ~row[1 + word]:
             return False
@@ -285,9 +288,9 @@ def _expand_lanes(
 def _has_answered(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, op: int, after: int
 ) -> bool:
-    """Return whether an answered op with the same call as ``op`` also steps to ``after``.
+    """Return whether an open answered op with the same call as ``op`` also leads to ``after``.
 
-    Then the answered op goes first, and the indeterminate one is not used (rule 6).
+    If so, the answered op goes first, and the indeterminate ``op`` is not used (rule 6).
     """
     row = memory.pool[at]
     for word in range(window.masks.shape[1]):

@@ -9,8 +9,8 @@ Python (``hearsay.checker.linearizability.search.search``); these are added:
    next *blind* operation, one that replaces the value whatever it was.
 8. A value is not replaced while someone needs it and nothing can install it again.
 9. An indeterminate write can do anything that an indeterminate compare-and-set to the same value
-can.
-   So a row that has the write left is at least as good as one that has the compare-and-set left.
+   can.  So a row in which the write is still unused is at least as good as one in which the
+   compare-and-set is.
 
 The kernel can be left and entered again at any row: it keeps everything in arrays, and expanding a
 row twice changes nothing.
@@ -106,9 +106,10 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
 
 @bare_inner_jit
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
-    """Record which lanes of writes can substitute for this lane's ops, and vice versa.
+    """Update ``window.lane_writer`` for the newly occupied ``lane`` (rule 9).
 
-    An op that must come after another op takes no part in such substitutions (rule 9).
+    A lane of writes can stand in for any lane whose ops write the same value. Ops that must follow
+    another op of their process are excluded.
     """
     op = window.lane_op[lane]
     if problem.after[op] >= 0:
@@ -146,7 +147,7 @@ def _invoke(
 ) -> int:
     """Add the op to the window; if it is an observer, linearize it in all rows where it fits.
 
-    Return ``FINISHED``, or ``TRAILS_FULL`` or ``STEPS_MISSING``.
+    Return ``FINISHED`` on success, else ``TRAILS_FULL`` or ``STEPS_MISSING``.
     """
     scalars = memory.scalars
     observer = problem.certain[op] and problem.observer[op]
@@ -199,7 +200,7 @@ def _expire(window: Window, memory: Memory, lane: int) -> None:
 
 @bare_inner_jit
 def _seed(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
-    """Put the frontier into the pool; return false if the pool is full."""
+    """Copy the frontier into the pool as ``op`` returns; return false if the pool is full."""
     scalars = memory.scalars
     if not scalars[IN_WAVE]:
         scalars[IN_WAVE] = 1
@@ -243,9 +244,10 @@ def _linearize(
     limit: int,
     traced: bool,
 ) -> int:
-    """Replace the frontier by all rows that follow from it and have linearized the op.
+    """Extend the frontier's rows in all ways until they have linearized the returning ``op``.
 
-    Return ``FINISHED``, ``STUCK`` if there are none, or why the kernel must stop early.
+    The results become the new frontier. Return ``FINISHED`` on success, ``STUCK`` if there are no
+    results, or another status code if the kernel must stop early.
     """
     scalars = memory.scalars
     if not _seed(problem, window, memory, op):
@@ -305,8 +307,8 @@ def advance(
 
     Args:
         width: At each return, stop looking once this many configurations are found; 0: find all.
-        work: The number of configurations to make before it stops.
-        until: The event before which it stops.
+        work: Pause after making this many configurations.
+        until: Pause before the event with this number.
         traced: If true, record the linearization of each row.
     """
     scalars = memory.scalars

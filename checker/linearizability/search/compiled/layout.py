@@ -28,15 +28,18 @@ from hearsay.histories.op import FOREVER
 _NEVER: Final = 2**31 - 1
 """The number of an event that never comes."""
 _EARLY_MAX: Final = 8
-"""If more answered mutators than this are open when a stretch begins, they count as indeterminate.
-Trying each one both before and within the stretch would double the configurations every time."""
+"""The most answered mutators that ``stretch`` marks as ``early``; if more, all are indeterminate.
+
+Each early op doubles the configurations, as it is tried both before and within the stretch.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class KnownSteps:
-    """All steps of a model: ``keys[i]`` leads to ``values[i]``, any other key to ``otherwise``.
+    """A model's precomputed state transitions, as a table from keys to next states.
 
-    A key is the number of a state, times the number of kinds, plus the kind.
+    A key is ``state * number of kinds + kind``, where ops with the same call and answer are of one
+    kind. ``keys[i]`` leads to the state ``values[i]``, and any other key to ``otherwise``.
     """
 
     keys: Int64s
@@ -48,10 +51,11 @@ class KnownSteps:
 class Operations:
     """The operations of one object that did not fail, as arrays, ascending by invocation.
 
-    ``need``, ``put`` and ``asks`` are per kind, see ``Problem``.  The other arrays are per op; an
-    op's *row* is its position in them.  ``part`` tells the objects apart if several are judged
-    together.  ``early`` marks ops that may have happened before all others.  The values of a
-    register have numbers below ``values``.  ``steps`` has precomputed state transitions, if any.
+    Ops with the same call and answer are of one ``kind``. ``need``, ``put`` and ``asks`` have an
+    entry per kind, see ``Problem``. The other arrays have one per op; an op's *row* is its index in
+    them. ``part`` has each op's object number if several objects are judged together. ``early``
+    marks ops that may have happened before all others. A register's values are numbered from 0 to
+    ``values - 1``. ``steps`` has precomputed state transitions, if any.
     """
 
     mode: int
@@ -92,8 +96,8 @@ class Operations:
 class Layout:
     """A history that is ready for the kernel.
 
-    ``rows`` has the position of each op of the problem among the ``Operations``; ``slots`` and
-    ``lanes`` are how many are in use at one time at most.
+    ``rows`` maps each op of ``problem`` to its row in ``Operations``. ``slots`` and ``lanes`` are
+    the most slots and lanes in use at one time (see the package's docstring).
     """
 
     problem: Problem
@@ -105,11 +109,10 @@ class Layout:
 def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[Int64s, Operations]:
     """Return the rows and ops of a *stretch*: a time interval around the return of op ``last``.
 
-    The stretch begins with the ``size`` ops invoked last before that return, and ends when
-    ``beyond`` more have returned.  An op that was open when the stretch began may have happened
-    before it; one that is still open at the end may have happened or not, and counts as
-    indeterminate.  If the stretch has no linearization from any value, the whole history has
-    none.
+    The stretch begins with the last ``size`` ops invoked before that return, and ends ``beyond``
+    returns after it. An op that was open when the stretch began may have happened before the
+    stretch; one that is still open at the end counts as indeterminate. If the stretch has no
+    linearization from any initial value, the whole history has none.
     """
     middle = operations.completed[last]
     returns = np.sort(operations.completed[operations.completed != FOREVER])
@@ -138,10 +141,11 @@ def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[
 
 
 def one_after_another(operations: Operations, rows: Int64s, objects: Int64s) -> Operations:
-    """Return one history that is linearizable exactly if each of several objects is.
+    """Join several objects' histories into one that is linearizable exactly if all are.
 
-    The ops of each object are moved to a time of their own, and an added op restores the initial
-    state in between.  The ops in ``rows`` must be answered, and sorted by their ``objects`` first.
+    The objects' ops are shifted to disjoint time ranges, with an extra op in between that restores
+    the initial state. ``objects`` has the object number of each of the ``rows``, and must be
+    ascending. All these ops must be answered.
     """
     part = operations.only(rows)
     # Times are replaced by counts of invocations, so that shifting them cannot overflow.
@@ -219,7 +223,7 @@ def lay_out_guess(operations: Operations) -> Guess:
 
 
 def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
-    """Return the last event at which somebody may notice each op's effect, shape (n,)."""
+    """Return for each op the last event at which another op may see its effect, shape (n,)."""
     if part.mode != REGISTER:
         return np.full(part.kind.size, _NEVER, dtype=np.int32)
     until = _seen_until(part, invoked_at, returned_at)
@@ -260,7 +264,7 @@ def _number_events(
 
 
 def _after(part: Operations) -> Int32s:
-    """Return each op's predecessor in its process if the two touch in time, else -1."""
+    """Return for each op the previous op of its process if that ended just as it began, else -1."""
     after = np.full(part.process.size, -1, dtype=np.int32)
     order = np.argsort(part.process, kind="stable")
     earlier, later = order[:-1], order[1:]
@@ -344,11 +348,11 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
 def _groups(
     certain: UInt8s, kind: Int32s, after: Int32s, until: Int32s
 ) -> tuple[Int32s, Int32s, Int32s, Int32s]:
-    """Group the indeterminate ops that share a lane, which are those of one kind.
+    """Group the indeterminate ops by ``kind``; each group will share a lane.
 
-    Return the group of each op; where each group's members start, and the members; and the event
-    after which each group does not matter.  An op that must come after another one of its
-    process is a group of its own.
+    Return four arrays: the group of each op; each group's offset in the third array; the members of
+    all groups; and the last event at which each group can matter. An op that must follow another op
+    of its process is a group of its own.
     """
     current: dict[int, int] = {}
     groups: list[list[int]] = []
@@ -372,10 +376,10 @@ def _groups(
 def _allocated(
     invoked_at: Int32s, returned_at: Int32s, certain: UInt8s, group: Int32s, expiry: Int32s
 ) -> tuple[UInt8s, Int32s, Int32s, Int32s]:
-    """Assign slots and lanes, which are reused.
+    """Assign each answered op a slot and each group of indeterminate ops a lane, reusing both.
 
-    Return the type and the op of each event, the slot or lane of each op, and how many slots and
-    lanes there are.
+    Return four arrays: the type of each event, the op of each event, the slot or lane of each op,
+    and the pair (number of slots, number of lanes).
     """
     returning = np.flatnonzero(certain)
     base = np.zeros(invoked_at.size + returning.size, dtype=np.int32)
@@ -453,7 +457,7 @@ def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
 def _look_ahead(
     part: Operations, certain: UInt8s, event_type: UInt8s, event_op: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
-    """Compute the tables that tell whether a value can be installed again in time (rule 8).
+    """Compute the tables that tell if a value can be written again in time (``kernel.py``, rule 8).
 
     They are ``in_time``, ``needer_from`` and ``least_in_time`` of ``Problem``.
     """
@@ -477,7 +481,7 @@ def _foresee(
     in_time: Int32s,
     least: Int32s,
 ) -> None:
-    """Count, for each op that needs a value, the value's installers invoked before the op returns.
+    """Count, for each op that needs a value, the writes of that value invoked before it returns.
 
     The counts go to ``in_time``.  ``least`` receives ``Problem.least_in_time``.
     """
@@ -506,10 +510,10 @@ def _hiding(
     invoked_at: Int32s,
     returned_at: Int32s,
 ) -> UInt8s:
-    """Return for each op whether it is an answered blind write of a value that nobody can find.
+    """Return for each op whether it is an answered plain write whose value no op can have seen.
 
-    An op that finds the value must return after the write was invoked, and must be invoked
-    before another op has replaced the value for certain.
+    To see the value, an op must return after the write was invoked, and must be invoked before the
+    value was certainly overwritten.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     hides = np.zeros(need.size, dtype=np.uint8)
@@ -528,10 +532,10 @@ def _hide(
     values: int,
     hides: UInt8s,
 ) -> None:
-    """Mark in ``hides`` the answered blind writes whose value no op can have found.
+    """Mark in ``hides`` the answered plain writes whose value no op can have seen.
 
-    A write is certainly overwritten once an installer that was invoked after its return has
-    returned too.  Writes reach that point in the order of their returns, so they wait in a queue.
+    A write is certainly overwritten once a second write, invoked after the first returned, has
+    returned too. Writes reach that point in the order of their returns, so they wait in a queue.
     """
     needed_until = np.full(values + 1, -1, dtype=np.int32)
     waiting = np.empty(need.size, dtype=np.int32)

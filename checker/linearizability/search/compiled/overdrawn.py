@@ -28,14 +28,14 @@ _BEFORE_ALL: Final = -(2**63)
 
 @dataclass(frozen=True, slots=True)
 class Overdrawn:
-    """The proof that a value appeared more often than it can have been installed.
+    """A proof that the register changed to some value more often than that value was written.
 
     Attributes:
-        others: The row of an op that had found another value before each appearance, or ``NOBODY``
-            if the register began with another one.
-        seers: The row of an op that found the value after each appearance.
-        bringers: The rows of all ops that may have installed the value.  There are fewer of them
-            than appearances.
+        others: One row per change: an op that saw another value before it; ``NOBODY`` stands for
+            the initial value.
+        seers: One row per change: an op that saw the value after it.
+        bringers: The rows of all ops that may have written the value; there are fewer of them than
+            changes.
     """
 
     others: tuple[int, ...]
@@ -44,9 +44,9 @@ class Overdrawn:
 
 
 def overdrawn(operations: Operations) -> Overdrawn | None:
-    """Return a proof that some value appeared more often than it was installed, or None.
+    """Return a proof that the register changed to a value more often than it was written, or None.
 
-    If several values did, return the proof whose last appearance ends first.
+    If there are proofs for several values, return the one whose last op completes first.
 
     Cost: O(n log n) steps in Python.
     """
@@ -77,7 +77,7 @@ def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
 
 
 class _Seers:
-    """An index of ops that found a value: which one ends first among those invoked after a time?"""
+    """An index of ops that saw a value, to find the first to end among those begun after a time."""
 
     def __init__(self, operations: Operations, need: Int64s, rows: Int64s) -> None:
         self._found = dict(zip(rows.tolist(), need[rows].tolist(), strict=True))
@@ -117,10 +117,10 @@ class _Seers:
 
 
 def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]:
-    """Return two rows for each time that the value appeared.
+    """Return a pair of rows for each time that the register provably changed to ``value``.
 
-    The first is an op that found another value (``NOBODY`` at first), the second an op that found
-    this value after that.
+    A pair is an op that saw another value (``NOBODY`` in the first pair), and a later op that saw
+    ``value``. ``mine`` indexes the ops that saw ``value``, ``everybody`` those that saw any value.
     """
     times = [(NOBODY, mine.next(_BEFORE_ALL))]
     while True:

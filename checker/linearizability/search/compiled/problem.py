@@ -19,12 +19,12 @@ TABLE: Final = 2
 INVOKE: Final = 0
 RETURN: Final = 1
 EXPIRE: Final = 2
-"""Types of events.  ``EXPIRE`` frees a lane, as nobody can notice its operations any more."""
+"""Types of events. ``EXPIRE`` frees a lane once its operations can no longer affect an answer."""
 
 LANE_BITS: Final = 16
 LANES_PER_WORD: Final = 4
 LANE_MEMBERS_MAX: Final = 2**15 - 1
-"""A lane counts with 15 of its bits; the top one is a guard, see ``rows._covers``."""
+"""The most ops per lane: its counter has 15 bits, as ``rows._covers`` uses the 16th as a guard."""
 
 
 class Problem(NamedTuple):
@@ -41,21 +41,22 @@ class Problem(NamedTuple):
         observer: True if it never changes the state.
         slot: Its slot, if it was answered; else its lane.
         returns: The event at which it returns.
-        after: The op of its process that must come first, as the two touch in time, or -1.
+        after: The previous op of its process if that ended just as this one began, else -1.
         followed: True if another op has it as ``after``.
         hides: True if it is a write whose value no op can have found (rule 7 in ``kernel.py``).
-        in_time: The number of installers of the value it needs that are invoked before it returns.
-        group: If it was not answered, the group with which it shares a lane.
+        in_time: The number of installers invoked before it returns, for the value that it needs.
+        group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
         asks: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        needer_from: The start of its needers in ``least_in_time``, with one extra entry at the end.
-        least_in_time: The least ``in_time`` of each needer and all later ones, in order of
-            invocation.
+        needer_from: The offset of the value's needers in ``least_in_time``, plus a final end
+            offset.
+        least_in_time: One entry per needer, in order of invocation: the minimum ``in_time`` of this
+            needer and all later needers of the value.
     Per group:
-        member_from: The start of its members in ``members``.
-        members: The ops, in the order of invocation.
+        member_from: The offset of the group's ops in ``members``.
+        members: The ops of all groups, each group in the order of invocation.
     """
 
     event_type: UInt8s
@@ -87,13 +88,13 @@ class Window(NamedTuple):
         better: A bit set of the slots whose ops have the same kind and return earlier (rule 6).
     masks: Four bit sets of slots: see ``MUTATORS`` and the names after it.
     Per lane:
-        lane_op: A member, or -1 while unused.
-        lane_count: The number of its members that were invoked.
+        lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
+        lane_count: The number of the lane's ops that were invoked so far.
         lane_writer: The lane (perhaps this one) of writes that install the same value, or -1.
-        slack: Room for the calculations of ``rows._makes_up``.
+        slack: Scratch space for ``rows._makes_up``.
     Per value, only for ``REGISTER``:
-        installed: The number of its installers that were invoked.
-        needed: The number of its needers that were invoked.
+        installed: The number of ops invoked so far that write the value.
+        needed: The number of answered ops invoked so far that must see the value.
     """
 
     slot_op: Int32s
@@ -111,18 +112,22 @@ MUTATORS: Final = 0
 OBSERVERS: Final = 1
 HIDING: Final = 2
 TIED: Final = 3
-"""Rows of ``Window.masks``: open mutators, open observers, mutators that may hide before a blind
-op, and ops that have an ``after``."""
+"""Rows of ``Window.masks``, each a bitmask of slots.
+
+They mark open mutators, open observers, ops with ``Problem.hides``, and ops with a predecessor in
+``Problem.after``.
+"""
 
 
 class Memory(NamedTuple):
-    """Everything that the search remembers, so that the kernel can be left and entered again.
+    """The state of the breadth-first search, in arrays, so that the kernel can pause and resume.
 
-    ``frontier`` has the configurations that explain the events so far, one row each; the
-    package's docstring shows a row.  ``pool`` has those made at the current return, and is a
-    hash table keyed by state and ``done`` bits: ``heads`` has the first row of each bucket, valid
-    only where ``stamps`` has the number of this return, so that the table is never cleared;
-    ``pool_next`` chains the others.  ``pool_flag`` records what became of a row.
+    ``frontier`` has the configurations that explain the events so far, one row each; the package's
+    docstring shows a row. ``pool`` has the configurations made at the current return, and
+    ``pool_flag`` the status of each. The pool is indexed by a chained hash table, keyed by state
+    and ``done`` bits: ``heads`` has the first row of each bucket, and ``pool_next`` links the rest.
+    A bucket counts as empty unless its entry in ``stamps`` is the number of the current return, so
+    the table never needs clearing.
 
     A traced search records each row's linearization (its *order*) as a linked list;
     ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)
@@ -154,10 +159,10 @@ class Guess(NamedTuple):
 
     Per answered op, in the order of invocation:
         begun, ended: The events at which it is invoked and returns.
-        after: The op of its process that must come first, as the two touch in time, or -1.
+        after: The previous op of its process if that ended just as this one began, else -1.
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
-        member_from: The start of its members in the next three, with one extra entry at the end.
+        member_from: The group's offset in the three arrays below, plus a final end offset.
     Per member, in the order of invocation:
         member_begun, member_after, member_kind: As for the answered ones.
     Per kind:
@@ -182,10 +187,10 @@ class Guess(NamedTuple):
 class Tried(NamedTuple):
     """Everything that the depth-first search remembers.
 
-    ``pool`` has all rows that were made.  ``deadline`` has for each row the first return of an op
-    that the row has not linearized.  ``places`` is a hash table with the numbers of the rows,
-    counted from 1, as 0 is an empty place.  ``path`` has the rows that lead to the current one, and
-    ``choice`` what to try next after each.  The other arrays are as in ``Memory``.
+    ``pool`` has all rows made so far. ``deadline`` has for each row the earliest return among the
+    ops it has not linearized. ``places`` is a hash table of pool indices plus 1; 0 means empty.
+    ``path`` is the stack of rows that lead to the current one, and ``choice`` has the next op or
+    group to try after each. The other arrays are as in ``Memory``.
     """
 
     scalars: Int64s

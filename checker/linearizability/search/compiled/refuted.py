@@ -20,11 +20,11 @@ class Refuted(NotLinearizable):
         row: The op's position in ``Operations``.  All rows here are such positions.
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
-        ends: The number of each state that was possible then, and a linearization that ends with
-            it, as rows.
-        counted: The proof by counting, if that is how it was found.
-        within: The rows and operations of a stretch that is impossible whatever the value was
-            before, if that is how it was found.
+        ends: A pair for each state that was possible then: the state's number, and the rows of a
+            linearization that leads to it (empty unless the search was traced).
+        counted: The proof by counting, if the violation was found that way.
+        within: The rows and ops of a time interval that has no linearization from any initial
+            value, if the violation was found that way.
         all_ends: True if ``ends`` has all states that were possible.
     """
 
@@ -38,5 +38,5 @@ class Refuted(NotLinearizable):
 
 
 def ended_before(operations: Operations, row: int) -> int:
-    """Return how many ops had returned when the one in this row did."""
+    """Return the number of ops that completed before the op in ``row`` did."""
     return int(np.count_nonzero(operations.completed < operations.completed[row]))

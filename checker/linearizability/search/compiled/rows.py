@@ -39,11 +39,11 @@ from hearsay.checker.linearizability.search.compiled.problem import (
 from hearsay.histories.columns import Int32s, Int64s
 
 _BLOCKED: Final = -1
-"""The answer does not fit the state."""
+"""The result of ``step`` if the op's answer does not fit the state."""
 _MISSING: Final = -2
-"""The model must be asked first."""
+"""The result of ``step`` if the transition is not in the table yet and the model must be asked."""
 _GUARDS: Final = -0x7FFF_7FFF_7FFF_8000
-"""The top bit of every lane, as a signed word."""
+"""A bitmask of the top bit of each 16-bit lane in a word, as a signed integer."""
 _DE_BRUIJN: Final = np.uint64(0x03F79D71B4CB0A89)
 """A constant in which every window of six bits is unique, so its top six bits reveal how far it was
 shifted (Leiserson, Prokop & Randall 1998)."""
@@ -66,13 +66,13 @@ def mixed(word: int) -> int:
 
 @bare_inner_jit
 def lowest(word: int) -> int:
-    """Return the number of the lowest bit set.  The word must not be zero."""
+    """Return the index of the lowest set bit. ``word`` must not be zero."""
     return _NUMBERS[np.uint64(word & -word) * _DE_BRUIJN >> np.uint64(58)]
 
 
 @bare_inner_jit
 def bit_of(at: int) -> int:
-    """Return the bit of a slot within its word."""
+    """Return the mask for bit ``at`` of a multi-word bitmask, within its 64-bit word."""
     return np.int64(1) << np.int64(at & 63)
 
 
@@ -120,8 +120,9 @@ def copy(target: Int64s, source: Int64s) -> None:
 def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
     """Return whether the row ``better`` makes the row ``worse`` redundant (rules 4 and 9).
 
-    Both must have the same state and ``done`` bits.  ``better`` covers ``worse`` if its pending
-    observers are a subset, and it used no more ops of any lane or has spare writes in their place.
+    Both rows must have the same state and ``done`` bits. The ``owed`` bits of ``better`` must be a
+    subset of those of ``worse``. And ``better`` must have used no more ops of any lane, unless it
+    has spare writes to make up for them (``_makes_up``).
     """
     for at in range(1 + words, 1 + 2 * words):
         if better[at] & ~worse[at]:
@@ -135,7 +136,7 @@ def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
 
 @bare_inner_jit
 def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether ``better`` has a spare write for each extra operation it used (rule 9)."""
+    """Return whether ``better`` has a spare write for each op it used beyond ``worse`` (rule 9)."""
     # For each lane of writes: how many more ``better`` has left than ``worse``, less those that
     # must stand for other operations that install the same value.
     slack = window.slack
@@ -159,7 +160,7 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Put the row into the pool, and mark the rows that it makes redundant (see ``_covers``).
 
-    Return its place, -1 if another row covers it, or -2 if the pool is full.
+    Return its index in the pool, -1 if it is redundant itself, or -2 if the pool is full.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     home = _home(memory, row, flag, words)
@@ -225,7 +226,7 @@ def rehash(memory: Memory, words: int) -> None:
 
 @bare_jit
 def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
-    """Put steps of the model into their table, which must have room for them."""
+    """Put state transitions into the hash table ``step_keys``, which must have room for them."""
     last = memory.step_keys.size - 1
     for number in range(keys.size):
         at = mixed(keys[number]) & last
@@ -237,7 +238,10 @@ def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
 
 @jit
 def compact(memory: Memory, roots: Int32s) -> None:
-    """Free the trail entries that no row and none of ``roots`` leads to, and renumber the rest."""
+    """Free the unused entries of the linked lists in ``trail_op``, and renumber the rest.
+
+    An entry is in use if it is reachable from a row or from ``roots``, which is updated in place.
+    """
     scalars = memory.scalars
     count = scalars[TRAILS]
     # The extra entry is for trail -1, the empty order: it must stay -1.

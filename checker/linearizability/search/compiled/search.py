@@ -75,7 +75,7 @@ def search_window(
 
 
 class Nearby(Generic[State]):
-    """The ``Stretch`` of a register's operations that the engine found impossible by itself."""
+    """A ``Stretch`` found by the compiled search: a time interval of ops with no linearization."""
 
     def __init__(
         self,
@@ -127,7 +127,7 @@ class Refuter(Generic[State]):
         """Operations and configurations examined so far, plus ``STEP_COSTS`` per model step."""
 
     def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
-        """Return whether the ops at these ascending positions are impossible; None if unknown."""
+        """Return whether the ops at ascending ``positions`` are a violation; None if unknown."""
         rows = self._place[list(positions)]
         # Failed operations have no row.
         part = self._encoded.operations.only(rows[rows >= 0])

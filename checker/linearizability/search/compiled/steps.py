@@ -25,13 +25,13 @@ Step: TypeAlias = Callable[[int, int], int]
 STEPS_AT_FIRST: Final = 1 << 12
 MISSES_MAX: Final = 1 << 12
 STEP_COSTS: Final = 50
-"""The work of one step of a model in Python, in configurations."""
+"""The cost of one model step in Python, as the number of configurations that take as long."""
 
 _Table = TypeVar("_Table", Memory, Tried)
 
 
 def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
-    """Compute the steps listed in ``memory.misses``; return the memory with them in its table.
+    """Ask the model for the transitions in ``memory.misses``; return ``memory`` with them added.
 
     ``kinds`` is the number of kinds of operations.
     """
@@ -47,7 +47,7 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
 
 
 def with_known(memory: _Table, known: KnownSteps | None) -> _Table:
-    """Return the memory with the ``known`` steps loaded; if None, steps are computed on demand."""
+    """Load the ``known`` transitions into ``memory`` and return it; None means "ask on demand"."""
     memory.scalars[OTHERWISE] = ASK if known is None else known.otherwise
     return memory if known is None else _learned(memory, known.keys, known.values)
 

@@ -29,13 +29,14 @@ _NEITHER: Final = 2
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Precomputed:
-    """The effect of the operations of each kind, in terms of state numbers.
+    """The state transitions of a text or set, for each kind of op (same call and answer).
 
     Attributes:
-        initial: The first state.
-        states: The states by number.  A number beyond them stands for a lost text.
-        pairs: The state that each kind needs and the state that it puts, as in ``rows.step``.
-        steps: The steps of the kinds that put ``ASK``.
+        initial: The number of the initial state.
+        states: The states by number. A number past the end stands for a lost text.
+        pairs: One ``(need, put)`` per kind: the state it requires and the state it produces, as in
+            ``rows.step``.
+        steps: The transition table for the kinds whose ``put`` is ``ASK``, which are the appends.
     """
 
     initial: int
@@ -99,7 +100,7 @@ def _read(op: Op) -> str | None:
 
 
 def _found(answer: Value) -> int:
-    """Return the state that an answer about an element needs; a non-boolean answer fits none."""
+    """Return the element's state that a boolean answer implies; ``_NEITHER`` for any other."""
     return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
 
 
