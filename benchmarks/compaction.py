@@ -82,7 +82,7 @@ class Cluster:
             port.close()
 
     async def write(self, numbers: Iterator[int], name: str) -> None:
-        """Write one entry for each number, as a single client."""
+        """Write one entry for each of ``numbers``, as one client named ``name``."""
         client = GrpcClient(ClientId(name), self.addresses, NodeId("n0"), CLUSTER, PATIENCE)
         try:
             for number in numbers:
@@ -99,7 +99,7 @@ class Cluster:
 
     @asynccontextmanager
     async def newcomer(self, node: NodeId) -> AsyncIterator[NodeProcess]:
-        """Prepare a node that knows the others but is not a member yet; do not start it."""
+        """Yield the unstarted process of a node that knows the others but is not a member yet."""
         port = ReservedPort()
         spec = NodeSpec(
             id=node,

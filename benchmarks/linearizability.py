@@ -102,14 +102,14 @@ RACED: Final = tuple(
 """The cases of the third table."""
 
 Judge: TypeAlias = Callable[[], object]
-"""Does the work to be timed; returns something false if the verdict is wrong."""
+"""A function that runs the check to be timed; it returns a false value if the verdict is wrong."""
 
 _REPEATS: Final = 3
 _LONG_S: Final = 1.0
-"""A check that takes longer than this is not repeated."""
+"""A check that takes more seconds than this is not repeated."""
 _REPEATS_OF_SHORT: Final = 30
 _SHORT_S: Final = 0.02
-"""A check that takes less than this is repeated more often, as other processes disturb it more."""
+"""A check that takes fewer seconds than this is repeated more often, as its timing is noisier."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,14 +125,14 @@ class Prepared:
 
 
 Prepare: TypeAlias = Callable[[int], Prepared]
-"""Makes a history with the given number of operations."""
+"""A function that makes a history with the given number of operations, ready to be judged."""
 
 
 class Cost(Struct, frozen=True):
     """The cost of one check: CPU seconds, peak memory in bytes, and the verdict.
 
-    ``explained`` is the time with the explanation.  ``porcupine`` is what Porcupine answered, if it
-    was asked.
+    ``seconds`` leaves out the explanation of a violation, and ``explained`` includes it.
+    ``porcupine`` is Porcupine's result, the reason why it gave none, or ``None`` if it was not run.
     """
 
     seconds: float
@@ -153,7 +153,7 @@ def in_columns(history: History) -> History:
 
 
 def _checked(case: Case, limit: float) -> Prepare:
-    """Prepare a history of ``case``."""
+    """Return a function that makes a history of ``case`` and prepares its check."""
 
     def prepare(ops: int) -> Prepared:
         history = object_history(dataclasses.replace(case, ops=ops), seed=1)
@@ -164,12 +164,12 @@ def _checked(case: Case, limit: float) -> Prepare:
 
 
 def _recorded(path: Path, model: str, limit: float) -> Prepare:
-    """Prepare the history in a file, whatever number of operations is asked for."""
+    """Return a function that loads the history in ``path``, ignoring the requested size."""
     return lambda _: _prepared(read_history(path, FORMS[model]).history, model, limit, None)
 
 
 def _prepared(history: History, model: str, limit: float, wrong: type | None) -> Prepared:
-    """Prepare the check of ``history``; it returns ``None`` for a verdict of the type ``wrong``."""
+    """Prepare the check of ``history``; a verdict of the type ``wrong`` is turned into ``None``."""
     history = in_columns(history)
 
     def judge() -> Verdict | None:
@@ -235,7 +235,7 @@ def measure(
         limit: Porcupine's time limit, in CPU seconds.
 
     Raises:
-        RuntimeError: The history was not found correct, or the process died.
+        RuntimeError: The verdict was wrong, or the process died.
     """
     reading, writing = os.pipe()
     child = os.fork()
@@ -290,7 +290,7 @@ def _timed(judge: Judge) -> tuple[float, object]:
 
 
 def _is_repeated(turn: int, seconds: float) -> bool:
-    """Return whether a check that took ``seconds`` is quick enough to run again in ``turn``."""
+    """Return whether a check that took ``seconds`` is quick enough for repetition ``turn``."""
     return seconds < (_LONG_S if turn < _REPEATS else _SHORT_S)
 
 
@@ -373,7 +373,7 @@ def main() -> None:
 
 
 def _grow(names: Sequence[str], ops: int) -> None:
-    """Print the first table."""
+    """Print the first table: the speed of each case, and how its time grows with the size."""
     print(f"{'history':28}{'ops':>11}{'s':>9}{'ops/s':>13}{'MB':>8}{'growth':>8}")
     for name in names:
         small, large = (measure(CASES[name], count) for count in (ops // 10, ops))

@@ -1,4 +1,4 @@
-"""Make large correct histories as columns, without an object for each operation."""
+"""Make large linearizable histories directly as numpy columns, with no object per operation."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ CLIENTS = 10
 
 @dataclass(slots=True)
 class Run:
-    """The rows of a history that is being made, ordered by invocation; see ``Columns``.
+    """A history under construction, one row per operation in order of invocation; see ``Columns``.
 
-    ``effects`` are the rows in the order in which they took effect.
+    ``effects`` lists the row indices in the order in which the operations took effect.
     """
 
     invoked: Int64s
@@ -108,7 +108,7 @@ def register(ops: int, keys: int = 1) -> Run:
 
 
 def cas_register(ops: int) -> Run:
-    """Make reads, writes and compare-and-sets; half of the compare-and-sets find another value."""
+    """Make reads, writes and compare-and-sets; about half of the compare-and-sets do not match."""
     rng = np.random.default_rng(2)
     run = Run.of(ops, rng)
     read, write, _ = calls = _numbered("read", "write", "cas")
@@ -152,7 +152,7 @@ def queue(ops: int, order: Literal["first", "last", "least"]) -> Run:
 
 
 def set_by_element(ops: int) -> Run:
-    """Add, look for and remove elements of a set, which has at most 100 at a time."""
+    """Make a history of adds, lookups and removals on a set of at most 100 elements."""
     rng = np.random.default_rng(4)
     run = Run.of(ops, rng)
     add, contains, remove = _numbered("add", "contains", "remove")
@@ -175,7 +175,7 @@ def set_by_element(ops: int) -> Run:
 
 
 def set_read_whole(ops: int, reads: int = 5) -> Run:
-    """Add elements to a set, which is read as a whole ``reads`` times."""
+    """Make a history of adds to a set, with ``reads`` reads of the whole set."""
     run = Run.of(ops, np.random.default_rng(5))
     add, read = _numbered("add", "read")
     elements: list[Scalar] = []
@@ -211,8 +211,8 @@ def lists(ops: int, keys: int) -> Run:
 def list_lengths(ops: int) -> tuple[Run, Int64s]:
     """Make appends and reads of one list, and keep only the length of each list that was read.
 
-    The returned array is like that of ``lists.places``: the length for a read, and the position of
-    the element for an append.
+    Also return an array like that of ``lists.places``. For a read it has the length of the list;
+    for an append, the position of the element.
     """
     rng = np.random.default_rng(7)
     run = Run.of(ops, rng)
@@ -228,7 +228,7 @@ def list_lengths(ops: int) -> tuple[Run, Int64s]:
 
 
 def counter(ops: int) -> Run:
-    """Make increments by one, which do not return the sum, and reads, in equal parts."""
+    """Make equally many reads and increments by one; an increment does not return the sum."""
     rng = np.random.default_rng(8)
     run = Run.of(ops, rng)
     read, increment = _numbered("read", "increment")
@@ -242,7 +242,7 @@ def counter(ops: int) -> Run:
 
 
 def semaphore(ops: int) -> Run:
-    """Let clients take the only permit and give it back. A client that would have to wait fails."""
+    """Make a history of a semaphore with one permit; an acquire fails if the permit is taken."""
     run = Run.of(ops, np.random.default_rng(9))
     acquire, release = _numbered("acquire", "release")
     run.values = list(range(CLIENTS))

@@ -33,7 +33,7 @@ BUGS: Final = (
 
 
 def _hunt(bug: str, number: int, runs_max: int, explore: str) -> tuple[LiveRow, float]:
-    """Return the result of one hunt, and its seconds."""
+    """Return the result of one hunt, and how many seconds it took."""
     seed = derive(number, bug).getrandbits(31)
     first = replace(live_config(CATALOGUE[bug], seed, RUN_SECONDS), faults=(ALL,))
     clock = RunClock()

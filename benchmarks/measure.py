@@ -23,7 +23,7 @@ def now_ns() -> int:
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """The end of a round: after this many writes or seconds, plus the writes still under way."""
+    """The limits of a round: no write starts after this many writes or seconds."""
 
     writes_max: int
     seconds_max: float
@@ -45,13 +45,13 @@ class System(Protocol):
 
     @property
     def durability(self) -> str:
-        """Describe what has happened to a write when it is acknowledged."""
+        """Describe how durable a write is when the system acknowledges it."""
 
     async def start(self) -> None:
         """Start the cluster; return when it has a leader and has taken a write."""
 
     async def load(self, outstanding: int, limit: Limit) -> Round:
-        """Keep ``outstanding`` writes under way, each of a key and a value."""
+        """Run one round of key-value writes, with ``outstanding`` in flight at all times."""
 
     async def stop(self) -> None:
         """Stop the cluster and leave no process behind."""
@@ -83,7 +83,7 @@ async def closed_loop(
 
 
 def percentile(sorted_values: Sequence[int], share: float) -> int:
-    """Return the value that a ``share`` of all values do not exceed (nearest rank)."""
+    """Return the nearest-rank percentile of ``sorted_values``; ``share`` is 0.5 for the median."""
     rank = max(1, -(-len(sorted_values) * share // 1))
     return sorted_values[int(rank) - 1]
 
@@ -95,7 +95,7 @@ def cpu_ns(pid: int) -> int:
 
 
 def fdatasync_ns(directory: Path, times: int = 200) -> tuple[int, ...]:
-    """Return how long small appends with fdatasync take in ``directory``, sorted."""
+    """Return the sorted durations of small appends with fdatasync to a file in ``directory``."""
     taken: list[int] = []
     file = os.open(directory / "probe", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     try:

@@ -33,7 +33,7 @@ _SPAN: Final = 1_000_000
 
 
 class Fault(Enum):
-    """The mistake near the end of a history."""
+    """The kind of wrong answer that is planted near the end of a history."""
 
     NOTHING = "valid"
     MADE_UP = "made up"
@@ -66,7 +66,7 @@ class Case:
 
 
 def object_history(case: Case, seed: int) -> History:
-    """Make the history that clients of such an object see."""
+    """Make a history as ``case`` describes, including its planted wrong answer, if any."""
     ops = list(simulated(case, random.Random(seed)).ops)
     late = [
         op.index
@@ -94,7 +94,7 @@ def object_history(case: Case, seed: int) -> History:
 
 
 def _more_changes(ops: list[Op]) -> list[Op]:
-    """Return reads of one new client, each of which sees a different value from the one before."""
+    """Return reads by a new client that see more value changes than there are crashed ops."""
     crashed = sum(isinstance(op.outcome, Indeterminate) for op in ops)
     end = max(op.completed for op in ops if op.completed != FOREVER)
     process = ProcessId(1 + max(op.process for op in ops))
@@ -112,7 +112,7 @@ def _more_changes(ops: list[Op]) -> list[Op]:
 
 
 def _mix_up(ops: list[Op], rng: random.Random) -> None:
-    """Give three operations near the end the answer of a random call of the same kind."""
+    """Replace the answers of three late operations by those of random calls of the same kind."""
     late = range(int(0.95 * len(ops)), len(ops))
     telling = [at for at in late if _tells(ops[at].outcome)]
     for at in telling[:3]:

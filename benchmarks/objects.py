@@ -1,4 +1,4 @@
-"""Correct objects and the random calls of their clients, for models that Porcupine judges, too."""
+"""Reference objects that draw and answer random calls, one for each model shared with Porcupine."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 )
 
 FULL: Final = 20
-"""The size of a queue or stack, in elements, at which its clients only take elements out."""
+"""A queue or stack with this many elements is full: its next call removes an element."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class Turn:
     values: int | None
 
     def value(self) -> int:
-        """Return a value to write; it is new if ``values`` is ``None``."""
+        """Return a value to write: a unique one if ``values`` is ``None``, else a random one."""
         return self.number if self.values is None else self.rng.randrange(self.values)
 
     def old_value(self) -> int:
@@ -125,4 +125,4 @@ OBJECTS: Final[Mapping[str, tuple[Any, Callable[[Any, Turn], Taken]]]] = Mapping
         "mutex": (None, _mutex),
     }
 )
-"""The initial state of each model, and a function that draws and executes the next call."""
+"""Maps each model's name to (initial state, function that draws and executes the next call)."""

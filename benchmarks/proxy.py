@@ -61,7 +61,7 @@ class Measured:
 
 
 async def asked(client: Peer, work: Callable[..., Any], *arguments: Any) -> Any:
-    """Let ``client`` do ``work`` and return its answer, while the proxy runs in this event loop."""
+    """Run ``work`` in the process ``client`` and return its result, without blocking the proxy."""
     done = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_reader(client.answers.fileno(), done.set)
@@ -74,7 +74,7 @@ async def asked(client: Peer, work: Callable[..., Any], *arguments: Any) -> Any:
 
 
 async def measure_bytes(turns: int, connections: int) -> dict[str, Measured]:
-    """Measure round trips, bulk and connections, directly and through a proxy."""
+    """Measure round trips, bulk transfer and many connections, directly and through a proxy."""
     client, server = Peer(), Peer()
     try:
         host, port = await asked(server, serve)
@@ -172,7 +172,7 @@ def _print(
     found: Mapping[str, Measured],
     lines: Sequence[tuple[str, Callable[[Measured], float], str]],
 ) -> None:
-    """Print each path beside the direct one, with difference and ratio."""
+    """Print a table that compares each proxied path with the direct one."""
     direct, *others = found
     table = Table("", direct)
     for way in others:

@@ -22,14 +22,14 @@ Address = tuple[str, int]
 
 ECHO: Final = b"e"
 SWALLOW: Final = b"s"
-"""A client's first byte: ``ECHO`` asks for its data back, ``SWALLOW`` for an acknowledgement."""
+"""A client's first byte picks the mode: ``ECHO`` returns its data, ``SWALLOW`` only confirms it."""
 PIECE: Final = 1 << 20
 DEADLINE_S: Final = 120.0
 _HOST: Final = "127.0.0.1"
 
 
 class Peer:
-    """A process that does what it is asked, one task after the other."""
+    """A child process that runs the functions sent to it, one after the other."""
 
     def __init__(self) -> None:
         context = get_context("spawn")
@@ -108,7 +108,7 @@ class _Echo(grpc.GenericRpcHandler):
 
 
 _SERVING: Final[list[grpc.Server]] = []
-"""Keeps the servers alive: gRPC stops a server that nothing refers to."""
+"""The running gRPC servers; without a reference, a server is garbage-collected and stops."""
 
 # --- the client --------------------------------------------------------------------------
 

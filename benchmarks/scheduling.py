@@ -73,7 +73,7 @@ def drive(config: RunOptions, ops: int, write: Callable[[Event], None]) -> None:
 
 
 def record(config: RunOptions, ops: int) -> None:
-    """Do the same as ``drive``, with the journal in a file."""
+    """Run ``drive`` with the events written to a temporary journal file."""
     with (
         tempfile.TemporaryDirectory() as directory,
         JournalWriter(Path(directory) / "journal.jsonl") as journal,
@@ -100,7 +100,7 @@ def forget(event: Event) -> None:
 
 
 def fastest(work: Callable[[], None], rounds: int) -> float:
-    """Return the fastest round's CPU seconds, because other load only adds to them."""
+    """Run ``work`` ``rounds`` times; return the lowest CPU seconds, which have the least noise."""
     taken = []
     for _ in range(rounds):
         began = cpu_seconds()

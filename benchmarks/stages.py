@@ -31,7 +31,7 @@ STAGES: Final = (
 def stage_percentiles(
     sent: Mapping[int, tuple[int, int]], leader: Path, followers: Iterable[Path]
 ) -> dict[str, tuple[float, float]]:
-    """Return p50 and p99 in ms for each stage.
+    """Return the (p50, p99) latency of each stage, in milliseconds.
 
     Args:
         sent: The times at which the client sent each write and got its answer, by log index.

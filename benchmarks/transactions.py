@@ -66,7 +66,7 @@ class Measured:
 
 
 def synthetic(txns: int, seed: int = 1) -> TxnColumns:
-    """Make a serial history of list transactions with 3 or 4 steps, and let intervals overlap.
+    """Make a serializable history of list transactions with 3 or 4 steps, overlapping in time.
 
     Keys are used as in our own workload: 5 at a time, each for 40 writes.
     """
@@ -108,7 +108,7 @@ def synthetic(txns: int, seed: int = 1) -> TxnColumns:
 
 
 def blind(txns: int, keys: int, seed: int = 1) -> TxnColumns:
-    """Make a serial history of transactions that each read and write registers in 8 steps."""
+    """Make a serializable history of transactions with 8 random register reads and writes each."""
     chance = np.random.default_rng(seed)
     size = txns * BLIND_STEPS
     key = chance.integers(0, keys, size).astype(np.int32)
@@ -144,7 +144,7 @@ def _seen_concurrently(  # noqa: PLR0917  One parameter for each column.
     version_key: NDArray[Any],
     seed: int,
 ) -> TxnColumns:
-    """Return the columns of a serial execution, with intervals that overlap."""
+    """Build the columns of a serial execution, with random call times that make it concurrent."""
     txns = len(offset) - 1
     chance = np.random.default_rng(seed)
     point = np.arange(txns) * 1000 + CONCURRENCY * 400
@@ -188,7 +188,7 @@ def _by_invocation(columns: TxnColumns) -> TxnColumns:
 
 
 def _spans(offset: NDArray[Any], rows: NDArray[Any]) -> NDArray[Any]:
-    """Return the numbers from ``offset[r]`` to ``offset[r + 1]`` for each row r, concatenated."""
+    """Return ``range(offset[r], offset[r + 1])`` for each r in ``rows``, concatenated."""
     count = np.diff(offset)[rows]
     begin = np.cumsum(count) - count
     return np.repeat(offset[:-1][rows] - begin, count) + np.arange(count.sum())
@@ -207,7 +207,7 @@ def _frozen(columns: TxnColumns) -> TxnColumns:
 
 
 def stale(columns: TxnColumns, reads: int, txns: range, seed: int = 2) -> TxnColumns:
-    """Make ``reads`` reads among these transactions miss the last one to three elements."""
+    """Return a copy in which ``reads`` random reads in ``txns`` miss their last 1 to 3 elements."""
     chance = np.random.default_rng(seed)
     count = np.diff(columns.seen_offset)
     inside = (np.arange(len(count)) >= columns.offset[txns.start]) & (
@@ -223,7 +223,7 @@ def stale(columns: TxnColumns, reads: int, txns: range, seed: int = 2) -> TxnCol
 
 
 def ops_of(columns: TxnColumns) -> Iterator[Op]:
-    """Yield the transactions as operations. Each belongs to the first process that is free."""
+    """Yield the transactions as ``Op`` objects, each assigned to the first idle process."""
     free: list[int] = []
     for t in range(len(columns.index)):
         began = int(columns.invoked[t])
@@ -312,7 +312,8 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
 def recorded(manifest: Path) -> Iterator[Measured]:
     """Measure the mean time to check recorded histories of databases; parsing is not timed.
 
-    The manifest lists files, the arguments with which ``hearsay check`` judges each, and verdicts.
+    ``manifest`` is a JSON list of files, each with its ``hearsay check`` arguments and expected
+    verdict.
     Only the register histories in the folder ``isolation`` are used.
     """
     histories = [
@@ -339,7 +340,7 @@ def _mean(seconds: Sequence[float]) -> str:
 
 
 def _from_disk(columns: TxnColumns) -> Iterator[Measured]:
-    """Measure the same history as a journal of ours and as Jepsen would have written it."""
+    """Measure reading and checking one history from disk, as our journal and as Jepsen's EDN."""
     ops = tuple(ops_of(columns))
     with tempfile.TemporaryDirectory() as folder:
         journal, edn = Path(folder) / "journal.jsonl", Path(folder) / "history.edn"

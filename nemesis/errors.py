@@ -18,7 +18,7 @@ class ImpossibleShape(NemesisError, ValueError):
 
 
 class NobodyToHit(NemesisError):
-    """A fault has no node to hit: its targets are out of action, or no majority would be left."""
+    """A fault has no node to hit: its targets are already down, or no majority would be left."""
 
 
 class UnsupportedFault(NemesisError):
@@ -30,11 +30,11 @@ class CannotBite(NemesisError):
 
 
 class MalformedSchedule(NemesisError, ValueError):
-    """A schedule breaks its rules; the message names the step and the field."""
+    """A schedule is invalid; the message names the step and the field that are wrong."""
 
 
 class ImpossiblePlan(NemesisError, ValueError):
-    """The planner cannot plan what it was asked for; the message says which part."""
+    """The planner cannot make the requested schedule; the message says why."""
 
 
 class UnknownFault(ImpossiblePlan):
@@ -46,4 +46,4 @@ class UnknownFault(ImpossiblePlan):
 
 
 class ProxyUnavailable(NemesisError):
-    """The operating system refused to give the proxy layer a listener."""
+    """The operating system refused to open a listening socket for a proxy."""

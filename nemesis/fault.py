@@ -117,8 +117,8 @@ Fault: TypeAlias = (
 def kind_of(fault: Fault) -> str:
     """Return the fault's name in journals: "isolate", "kill" ...
 
-    A partition that does not cut its links is named after what it does to them, because checkers
-    rely on the meaning of a partition's name.
+    An ``Impair``, or a partition that does not cut its links, is named after its condition, such as
+    "slow", because checkers take the name of a partition to mean that links were cut.
     """
     if isinstance(fault, Impair) or (isinstance(fault, Partition) and fault.how != CUT):
         return name_of(fault.condition)

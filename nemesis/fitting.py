@@ -27,7 +27,7 @@ def check_fits(schedule: Schedule, nodes: Sequence[NodeId]) -> None:
 
 
 def misfit(fault: Fault, nodes: Sequence[NodeId]) -> tuple[str, str] | None:
-    """Return the field of ``fault`` that does not fit these nodes, and why; ``None`` if all fit."""
+    """Return (field name, problem) if ``fault`` does not fit this cluster, else ``None``."""
     if isinstance(fault, HealAll):
         return None
     if len(nodes) < fault.nodes_min:

@@ -42,7 +42,8 @@ class Injected:
             or the smaller end of a one-way cut.
         detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
-        effect: True if it has taken effect, as far as that is known before it is undone.
+        effect: True if the fault took effect, false if it did not, ``None`` if that is not known
+            yet.
     """
 
     fault: Fault
@@ -67,7 +68,7 @@ async def inject(
         held: The faults that are already active; see ``hearsay.nemesis.outage``.
 
     Raises:
-        NobodyToHit: All targets are out of action already, or a majority needs them.
+        NobodyToHit: All targets are down already, or hitting them would leave no majority.
         UnsupportedFault: The system lacks the capability.
         UnknownNode: The fault names a node that the system does not have.
         ImpossibleShape: The system has too few nodes for the shape.
@@ -100,7 +101,7 @@ async def inject(
 
 
 async def _sources(fault: Fault, system: SystemUnderTest) -> Mapping[NodeId, NodeId]:
-    """Return each node's sync source, if ``fault`` depends on them and the system reports them."""
+    """Return each node's sync source if ``fault`` needs that and the system can tell, else {}."""
     aims = (getattr(fault, name) for name in fault.__struct_fields__)
     if isinstance(system, Chained) and any(isinstance(aim, ChainRole) for aim in aims):
         return await system.sources()
@@ -111,8 +112,8 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
     """Undo what ``inject`` did, and return when that is done.
 
     Returns:
-        In words, what the fault did or what was undone ("dropped 812 bytes on 4 links"), and
-        whether the fault took effect.
+        An ``Evidence`` with the fault's effect or what was undone, in words ("dropped 812 bytes on
+        4 links"), and whether the fault took effect.
     """
     fault = injected.fault
     capable: Any = system
@@ -135,8 +136,8 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
 async def heal_all(system: SystemUnderTest) -> str:
     """Undo every fault that may be active: heal links, resume, start, then readmit all nodes.
 
-    This needs no knowledge of what was done, and repeating it is harmless.  Steps for which the
-    system lacks the capability are skipped.
+    The caller need not know which faults are active, and repeating the call is harmless. A step is
+    skipped if the system lacks the capability for it.
 
     Returns:
         A description of what was healed on links and which nodes were readmitted, or "".

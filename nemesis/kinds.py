@@ -94,7 +94,7 @@ DRIFT_PPM: Final = 4_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FaultSeries:
-    """A series of ``faults``: one begins every ``period_ns``, and each lasts for ``held_ns``.
+    """The series repeats for the duration given to ``steps``; each fault occurs at least once.
 
     The series is repeated until its time is up, but contains each fault at least once.
     """
@@ -146,10 +146,10 @@ def variants_of(kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
 
 
 def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
-    """Return the kinds that a system supports if it has only these ``capabilities``.
+    """Return the kinds of faults that a system with only these ``capabilities`` supports.
 
-    Faults of single calls are left out, because the calls of an unknown system cannot be told
-    apart.
+    Kinds that act on single calls are left out, because a proxy cannot tell the calls of an unknown
+    system apart.
     """
 
     def suffers(fault: Fault) -> bool:
@@ -169,7 +169,7 @@ def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
 
 
 def meaning_of(kind: str) -> str:
-    """Return what a fault of ``kind`` (its name in journals) does; "" if the kind is unknown."""
+    """Return a short description of the fault that journals call ``kind``, or "" if unknown."""
     if kind in FAULT_KINDS:
         return FAULT_KINDS[kind].summary
     texts = (
@@ -359,8 +359,8 @@ class FaultKind:
 
     Attributes:
         summary: One line that describes it.
-        variants: Returns its variants for a cluster of the given nodes, the one aimed at the leader
-            first.
+        variants: A function that returns the variants for a cluster of the given nodes. The variant
+            aimed at the leader comes first.
         nodes_min: The size of the smallest cluster in which it can be injected.
         unsafe_for_leases: True if clocks may go wrong by more than leases allow for.
     """
@@ -504,13 +504,13 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
 }
 KINDS: Final = tuple(FAULT_KINDS)
 _SOME: Final = tuple(NodeId(f"n{number}") for number in range(5))
-"""A cluster that is large enough for every variant of every kind."""
+"""The nodes of a sample cluster that is large enough for every variant of every kind."""
 
 ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
-"""The kinds that processes and proxies can inject into a system of which nothing else is known."""
+"""The kinds that work on any system, because they need only process signals and proxies."""
 ANY_CLOCK: Final = suffered_by((Skewable,))
 """The additional kinds that are possible if a library fakes the system's clocks."""
 ANY_LINES: Final = ("weather",)
-"""The additional kinds that are possible if each message between two nodes is a line."""
+"""The additional kinds that are possible if nodes send each other one message per line of text."""
 ANY_FILES: Final = ("tear", "flip-bit", "power", "fill-disk")
-"""The file faults that become possible if Hearsay runs the nodes itself."""
+"""The additional kinds, all faults of files, that are possible if Hearsay runs the nodes."""

@@ -1,7 +1,7 @@
 """Make new schedules from old ones, for a search that tries variations of a promising schedule.
 
 Each mutation is determined by its arguments alone and preserves the invariants of ``Schedule``. The
-run still heals at the same time.
+final ``HealAll`` step keeps its time.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ def _retargeted(
 def _taken_over(
     rng: random.Random, steps: Steps, others: Steps, nodes: Sequence[NodeId], until_ns: int
 ) -> Steps:
-    """Add one fault of the other schedule, at its own time or right after another fault."""
+    """Copy in one fault of ``others``, at its original time or just as one of ``steps`` ends."""
     if not others:
         return _repeated(rng, steps, others, nodes, until_ns)
     taken = rng.choice(others)
@@ -111,7 +111,7 @@ def _taken_over(
 def _crossed(
     rng: random.Random, steps: Steps, others: Steps, nodes: Sequence[NodeId], until_ns: int
 ) -> Steps:
-    """Join the beginning of one schedule with the rest of the other."""
+    """Join the steps of one schedule before a random time with those of the other after it."""
     del nodes
     cut_ns = rng.randrange(until_ns)
     first, then = (steps, others) if rng.random() < 0.5 else (others, steps)
@@ -134,9 +134,9 @@ _CHANGES: Final[tuple[_Change, ...]] = (
 
 
 def retarget(rng: random.Random, fault: Fault, nodes: Sequence[NodeId]) -> Fault:
-    """Return ``fault`` aimed at another target, or unchanged if it has none.
+    """Return ``fault`` with a new random target, or unchanged if it has no target field.
 
-    The new target is a role or a node, and at most a minority.
+    The new target is a role or a named node, and covers at most a minority of the cluster.
     """
     aims = [name for name in ("source", "dest", "target") if hasattr(fault, name)]
     return replace(fault, **{rng.choice(aims): _target(rng, nodes)}) if aims else fault

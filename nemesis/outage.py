@@ -1,4 +1,4 @@
-"""Overlapping faults: which nodes are out of action already, and how many more may be."""
+"""Limit overlapping faults: track which nodes are out of action, and how many more can be hit."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Outage:
 
     Attributes:
         stopped: Nodes whose processes have ended, are paused or will end.
-        silent: The stopped nodes, and those that no other node hears.
+        silent: The stopped nodes, and the nodes that a partition has isolated.
         removed: Nodes that do not belong to the cluster.
     """
 
@@ -27,7 +27,7 @@ class Outage:
 
     @classmethod
     def of(cls, held: Iterable[tuple[object, Iterable[NodeId]]]) -> Outage:
-        """Return the outage that these faults cause, each given with the nodes that it hit."""
+        """Return the outage caused by the active faults, given as (fault, nodes hit) pairs."""
         stopped: set[NodeId] = set()
         silent: set[NodeId] = set()
         removed: set[NodeId] = set()
@@ -45,10 +45,11 @@ class Outage:
     def choose(self, fault: NodeFault, scene: Scene) -> Resolved:
         """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
 
-        1. If the target is a role, this fault and the active ones together silence at most a
-           minority of the members (in a cluster of one or two: one node). If necessary, the fault
-           hits fewer nodes, or none.
-        2. Named nodes, and ``All``, are hit nevertheless.  The note says if no majority is left.
+        1. If the target is a role, the fault hits fewer nodes (or none) where necessary, so that
+           all active faults together silence at most a minority of the members. In a cluster of one
+           or two nodes, they may silence one.
+        2. If the target is ``Named`` or ``All``, that limit does not apply. The result's ``note``
+           says so if overlapping faults leave no majority.
 
         Raises:
             NobodyToHit: None of the targets runs, or no majority would be left.
@@ -70,7 +71,7 @@ class Outage:
         return self._within_minority(chosen, scene) if fault.silences and not asked else chosen
 
     def lost_majority(self, nodes: Iterable[NodeId], scene: Scene) -> str:
-        """Return a note if silencing ``nodes`` as well would leave no majority, else ""."""
+        """Return a note if ``nodes`` and the already silent nodes leave no majority, else ""."""
         before = self.silent - self.removed
         after = before.union(nodes) - self.removed
         if not before or len(after) <= self._may_lose(scene):

@@ -31,7 +31,7 @@ def between(left: Collection[NodeId], right: Collection[NodeId]) -> frozenset[Li
 
 
 def isolate(nodes: Collection[NodeId], alone: Collection[NodeId]) -> frozenset[Link]:
-    """Return all links from and to the nodes ``alone``, including the links among them."""
+    """Return all links from and to any node in ``alone``, including the links among them."""
     return between(alone, nodes)
 
 
@@ -45,7 +45,7 @@ def halves(order: Sequence[NodeId]) -> tuple[tuple[NodeId, ...], tuple[NodeId, .
 
 
 def bridge(order: Sequence[NodeId]) -> frozenset[Link]:
-    """Return the links between two halves; only the first node of ``order`` still hears both.
+    """Return the links to cut between two halves; ``order[0]`` is the bridge that hears both.
 
     Nothing is cut if there are fewer than three nodes: the bridge needs a node on each side.
     """
@@ -63,8 +63,8 @@ def non_transitive(order: Sequence[NodeId]) -> frozenset[Link]:
 def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     """Return the links to cut so that every node hears a majority, but no two hear the same one.
 
-    ``order`` is a ring.  Each node still hears, both ways, its nearest neighbors: as many on each
-    side as it needs to form a majority.  A single node loses nothing.
+    The nodes are arranged in a ring, as listed in ``order``. Each keeps its links with its nearest
+    neighbors, as many on each side as it needs for a majority. A cluster of one has nothing to cut.
 
     Raises:
         ImpossibleShape: There are two or three nodes, so every node would have to hear all the
@@ -84,7 +84,7 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
 
 
 def cuts_in(words: str) -> tuple[Link, ...]:
-    """Return the links that ``describe_cuts`` named anywhere in ``words``, sorted."""
+    """Find the cuts that ``describe_cuts`` wrote in ``words``; return their links, sorted."""
     found = set[Link]()
     for source, arrow, target in _CUT.findall(words):
         found.add(Link(source, target))

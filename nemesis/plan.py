@@ -16,11 +16,11 @@ from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pace:
-    """The spread of faults over a run, in nanoseconds.
+    """The timing of the faults in a run; all fields are in nanoseconds.
 
     Attributes:
         first_ns: The time before the first fault, for the cluster to settle.
-        duration_min_ns, duration_max_ns: The time for which one fault is active.
+        duration_min_ns, duration_max_ns: The shortest and longest time that one fault is active.
         recovery_ns: The least time between two faults.
         interval_ns: The upper limit on the average time between the starts of two faults.
         tail_ns: The quiet time at the end, after ``HealAll``.
@@ -59,18 +59,18 @@ def plan(
 ) -> Schedule:
     """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
-    The kinds take turns, and each goes through its variants before it repeats one.  A run that is
-    too short for the pace has one fault, over its middle half.
+    The kinds take turns, and each kind uses all its variants before it repeats one. If the run is
+    too short for ``pace``, it gets a single fault, from a quarter to three quarters of its time.
 
     Args:
         rng: The only source of randomness.
         kinds: Some of ``KINDS``, or names of single faults.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
-        pace: The spread of faults over the run; by default there are six in 30 s.
+        pace: The timing of the faults; the default gives six faults in 30 s.
         leader_first: True if each kind begins with the variant aimed at the leader.
-        at_once: The number of faults that may be active at the same time: the schedule joins this
-            many independent plans.
+        at_once: The number of faults that may be active at the same time. This many independent
+            plans are drawn and merged.
 
     Raises:
         ImpossiblePlan: A kind is unknown or needs more nodes, or there is no time.
@@ -94,7 +94,7 @@ def plan(
 def _layer(
     windows: Sequence[tuple[int, int]], variants: Iterator[Variant], until_ns: int, pace: Pace
 ) -> list[Timed]:
-    """Return the steps of one variant after the other, each in its window.
+    """Fill each of ``windows``, a (start, duration) pair, with the next variant; return the steps.
 
     A series that takes longer than its window delays the next variant.  Steps that would last into
     the quiet time at the end are left out.
@@ -120,7 +120,7 @@ def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
 
 
 def _windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
-    """Draw the start and duration of each fault, in nanoseconds (whole milliseconds).
+    """Draw the (start, duration) of each fault, in nanoseconds rounded down to milliseconds.
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit.
@@ -147,7 +147,7 @@ def _whole(time_ns: int) -> int:
 
 
 def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator[Variant]:
-    """Yield variants forever: in each round one from every kind's iterator, in random order."""
+    """Yield variants forever: each round takes one from each of ``decks``, in random order."""
     while True:
         for deck in rng.sample(decks, len(decks)):
             yield next(deck)
@@ -156,7 +156,7 @@ def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator
 def _dealt(
     rng: random.Random, variants: Sequence[Variant], *, leader_first: bool
 ) -> Iterator[Variant]:
-    """Yield the variants in random order, forever, starting with the first if ``leader_first``."""
+    """Yield ``variants`` in shuffled rounds, forever; ``leader_first`` puts variant 0 first."""
     first, *others = variants
     if leader_first:
         yield first

@@ -93,7 +93,8 @@ class Schedule(Struct, frozen=True, kw_only=True):
 def arranged(steps: Iterable[Timed], healed_ns: int) -> Schedule:
     """Sort ``steps`` into a schedule that ends with ``HealAll`` at ``healed_ns``.
 
-    A fault that would last longer is cut short; one that would begin then or later is left out.
+    A fault that would last beyond ``healed_ns`` is cut short; one that would begin at or after that
+    time is left out.
     """
     kept = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, healed_ns - step.at_ns)))
@@ -104,7 +105,7 @@ def arranged(steps: Iterable[Timed], healed_ns: int) -> Schedule:
 
 
 def heal_at(at_ns: int) -> Timed:
-    """Return the step that ends a schedule."""
+    """Return the ``HealAll`` step that ends a schedule at ``at_ns``."""
     return Timed(at_ns=Nanos(at_ns), duration_ns=Nanos(0), fault=HealAll())
 
 

@@ -1,7 +1,7 @@
 """Hypothesis strategies for targets, faults and schedules.
 
-They draw only faults that can be injected into a system; not every one does harm. They need
-Hypothesis, a development dependency.
+Every fault that they draw can be injected, but may have no effect. This module needs Hypothesis, a
+development dependency.
 """
 
 from __future__ import annotations
@@ -184,7 +184,7 @@ def schedules(
     *,
     faults_max: int = 6,
 ) -> Schedule:
-    """Draw at most ``faults_max`` faults, which may overlap, healed after ``healed_ns``."""
+    """Draw a schedule of up to ``faults_max`` faults that may overlap; heal at ``healed_ns``."""
     milliseconds = st.integers(0, healed_ns // MS)
     timed = st.builds(
         lambda at, duration, fault: Timed(

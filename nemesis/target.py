@@ -44,7 +44,7 @@ class All(Struct, frozen=True, tag_field="role", tag="all"):
 
 
 class Puller(Struct, frozen=True, tag_field="role", tag="puller"):
-    """A target: a random node that pulls from the leader itself; if none is known, a follower."""
+    """A target: a random node that pulls directly from the leader; failing that, any follower."""
 
 
 class Relay(Struct, frozen=True, tag_field="role", tag="relay"):
@@ -52,7 +52,7 @@ class Relay(Struct, frozen=True, tag_field="role", tag="relay"):
 
 
 class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
-    """A target: the last node of the longest chain of pulls from the leader; ties are random."""
+    """A target: a node that is the most pulls away from the leader; ties are broken at random."""
 
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
@@ -83,8 +83,8 @@ def resolve(
 ) -> Resolved:
     """Return the nodes that ``target`` stands for now.
 
-    The result is deterministic given ``rng``.  If no node has the role, a random node takes its
-    place and the note says so.
+    The result is deterministic given ``rng``. If no node has the role, a random node is chosen
+    instead, and the result's ``note`` says so.
 
     Args:
         target: The target to resolve.
@@ -173,7 +173,7 @@ def _in_chain(
     leader: NodeId | None,
     sources: Mapping[NodeId, NodeId],
 ) -> tuple[list[NodeId], str]:
-    """Return the nodes that have this role, and what the role is called."""
+    """Return the nodes that have ``role``, and the role's name for use in notes."""
     followers = [node for node in nodes if node != leader]
     match role:
         case Puller():
@@ -190,7 +190,7 @@ def _in_chain(
 
 
 def _chain_length(node: NodeId, leader: NodeId | None, sources: Mapping[NodeId, NodeId]) -> int:
-    """Return how many pulls lie between ``node`` and the leader; 0 if no chain links them."""
+    """Return the number of hops from ``node`` to the leader; 0 if ``sources`` has no such path."""
     at: NodeId | None = node
     for length in range(1, len(sources) + 1):
         at = sources.get(at) if at is not None else None

@@ -23,9 +23,9 @@ _KEY: Final = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|
 
 
 class MalformedToml(ValueError):
-    """A TOML text is wrong at ``line``, counted from 1, and ``field``.
+    """An error in a TOML text, at ``line`` (counted from 1) and at the key path ``field``.
 
-    If ``field`` is empty, the text is not TOML at all.
+    ``field`` is empty if the text cannot be parsed at all.
     """
 
     def __init__(self, line: int, field: Field, problem: str) -> None:
@@ -75,7 +75,7 @@ def _line_with(pattern: re.Pattern[str], text: str) -> int:
 
 
 def line_of(text: str, field: Field) -> int:
-    """Return the line, counted from 1, of ``field``, or else of the table that it belongs to."""
+    """Return the line number (from 1) of ``field``; if it is not found, that of its table."""
     best, found = 1, 0
     for number, place in _places(text):
         if len(place) > found and place == field[: len(place)]:
@@ -84,7 +84,7 @@ def line_of(text: str, field: Field) -> int:
 
 
 def _places(text: str) -> Iterator[tuple[int, Field]]:
-    """Yield every table and key with its line; multi-line strings may cause false matches."""
+    """Yield (line number, path) for each table and key; multi-line strings may match wrongly."""
     table: Field = ()
     counts: dict[Field, int] = {}
     for number, line in enumerate(text.splitlines(), start=1):
@@ -99,7 +99,7 @@ def _places(text: str) -> Iterator[tuple[int, Field]]:
 
 
 def _located(parts: tuple[str, ...], counts: dict[Field, int]) -> Field:
-    """Return the path ``parts``, adding the current index after each array that it goes through."""
+    """Return the path ``parts`` with the current index inserted after each enclosing array."""
     place: Field = ()
     for index, part in enumerate(parts):
         place = (*place, part)

@@ -62,7 +62,7 @@ def read(text: str, nodes: Sequence[NodeId]) -> Schedule:
 
 
 class _Table:
-    """One fault, and its place in ``text``."""
+    """One ``[[fault]]`` table, with its position in the TOML text for error messages."""
 
     def __init__(self, table: Mapping[str, Any], text: str, number: int) -> None:
         self._table = table
@@ -110,7 +110,7 @@ class _Table:
         return fault
 
     def _require_known(self, given: Mapping[str, Any], made: msgspec.Struct, path: Field) -> None:
-        """Refuse fields that ``made`` lacks, also in nested tables: msgspec ignores them."""
+        """Refuse keys of ``given``, at any depth, that ``made`` lacks: msgspec ignores them."""
         known = {str(made.__struct_config__.tag_field), *made.__struct_fields__}
         for name, value in given.items():
             (stored,) = _as_stored({name: value})
@@ -141,7 +141,7 @@ class _Table:
 
 
 def _as_stored(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields as ``schedule.json`` has them: times in nanoseconds, and targets by role.
+    """Convert TOML fields to their form in ``schedule.json``: nanoseconds, and tagged targets.
 
     The fields keep their order.
     """

@@ -38,7 +38,7 @@ _WARM_UP: Final = Limit(writes_max=200, seconds_max=2.0)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cell:
-    """The result of one system with one number of outstanding writes."""
+    """The measurements of one system at one load, given as the number of outstanding writes."""
 
     system: str
     outstanding: int
@@ -50,7 +50,7 @@ class Cell:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WhereTimeGoes:
-    """The breakdown of the time that our writes take.
+    """The latency and CPU time of gossip-Raft's writes, broken down by stage and by process.
 
     ``stages_ms`` has p50 and p99 of each stage, ``cpu_ms_per_write`` the CPU time of each process.
     """

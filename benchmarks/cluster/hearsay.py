@@ -59,7 +59,7 @@ class HearsayCluster:
         self.leader = NodeId("n0")
         self.pids: Mapping[NodeId, int] = {}
         self.sent: dict[int, tuple[int, int]] = {}
-        """The times at which a write was sent and answered, by log index."""
+        """The (sent, answered) times of each write of the latest round, by log index."""
 
     async def start(self) -> None:
         started = await self._processes.start_all()

@@ -34,7 +34,7 @@ class Store(pysyncobj.SyncObj):  # type: ignore[misc]
 
 
 class Load:
-    """Makes writes in a closed loop, with callbacks, which is PySyncObj's way."""
+    """Makes writes in a closed loop: each write's callback starts the next write."""
 
     def __init__(self, store: Store, outstanding: int, writes_max: int, seconds_max: float) -> None:
         self._store = store

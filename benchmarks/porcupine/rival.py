@@ -1,4 +1,4 @@
-"""Judge histories with Porcupine, a checker in Go, which Go downloads like any other module."""
+"""Judge histories with Porcupine, a linearizability checker in Go; ``go build`` downloads it."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class NoPorcupine(Exception):
 
 
 def build(directory: Path) -> Path:
-    """Build the program in ``main.go`` in ``directory``; return its path.
+    """Compile ``main.go`` into ``directory``, and return the path of the executable.
 
     Raises:
         NoPorcupine: It cannot be built.
@@ -76,7 +76,7 @@ def build(directory: Path) -> Path:
 
 
 class Porcupine:
-    """The running program, which has read one history; its cores, memory and time are limited."""
+    """A running Porcupine process that has loaded one history; its CPU and memory are limited."""
 
     def __init__(
         self, process: subprocess.Popen[str], asks: IO[str], answers: IO[str], limit: float
@@ -87,9 +87,9 @@ class Porcupine:
         self._answers = answers
 
     def check(self) -> Timed | str:
-        """Judge the history once more.
+        """Let Porcupine check the history again, and return its time and verdict.
 
-        Return a reason if there is no answer; then this must not be called again.
+        If it runs out of memory or time, return a text that says so. Do not call this again then.
         """
         self._asks.write("\n")
         self._asks.flush()
@@ -102,7 +102,7 @@ class Porcupine:
 
 @contextmanager
 def porcupine(program: Path, model: str, history: History, limit: float) -> Iterator[Porcupine]:
-    """Start ``program``, which ``build`` made, and let it read the history of a ``model``.
+    """Start the executable ``program`` and let it load ``history``, to be judged by ``model``.
 
     ``limit`` is how many CPU seconds it has for all checks together.
     """
@@ -145,7 +145,7 @@ def _lines(history: History) -> Iterator[str]:
 
 
 def _asked(call: Call) -> tuple[str, str, str]:
-    """Return the kind of the call, and the values that it expects and writes."""
+    """Return three words for ``main.go``: function, expected value and argument ("-" if none)."""
     match call:
         case CompareAndSet(expected=expected, replacement=value):
             return function_of(call), _word(expected), _word(value)
@@ -158,7 +158,7 @@ def _asked(call: Call) -> tuple[str, str, str]:
 
 
 def _word(value: Value) -> str:
-    """Return a value as ``main.go`` reads it: a number, or a text after an apostrophe."""
+    """Encode a value for ``main.go``: as a number, or as an apostrophe and a URL-quoted string."""
     match value:
         case None:
             return str(_ABSENT)

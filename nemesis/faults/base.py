@@ -1,4 +1,4 @@
-"""The base classes of all faults: what they hit and need, and how they are done and undone."""
+"""The base classes of all faults: what a fault hits and needs, and how to inject and undo it."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from hearsay.system_under_test.names import NodeId
 class Scene:
     """The state of the cluster when a fault begins.
 
-    ``sources`` says which node each node pulls from, as far as that is known.  ``rng`` makes the
-    fault's random choices.
+    ``sources`` maps each node to its sync source, if that is known. ``rng`` is the random generator
+    for the fault's choices.
     """
 
     nodes: tuple[NodeId, ...]
@@ -59,15 +59,15 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     async def do(self, node: NodeId, system: Any) -> Evidence:
         """Inject the fault into ``node``, and return once it is active.
 
-        The returned evidence has any details that the fault's kind does not convey.
+        Return an ``Evidence`` with any details worth reporting beyond the kind of the fault.
         """
         raise NotImplementedError
 
     async def undo(self, nodes: Sequence[NodeId], system: Any) -> Evidence:
         """Undo the fault, and return when that is done.
 
-        The evidence says what was undone ("restarted n0"), and, if ``do`` could not know it,
-        whether the fault took effect.
+        Return an ``Evidence`` that says what was undone ("restarted n0"). It also says whether the
+        fault took effect, if ``do`` could not know that yet.
         """
         raise NotImplementedError
 
@@ -94,11 +94,11 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
     async def undo(self, links: frozenset[Link], system: Any) -> Evidence:
         """Undo the fault, and return when that is done.
 
-        The evidence says what the fault did meanwhile: "dropped 812 bytes on 4 links".
+        Return an ``Evidence`` with the effect of the fault: "dropped 812 bytes on 4 links".
         """
         raise NotImplementedError
 
     def unsuited(self, system: Any) -> str | None:
-        """Return why ``system`` cannot take the fault despite its capabilities, or ``None``."""
+        """Return why ``system`` cannot support the fault even with all ``needs``, or ``None``."""
         del system
         return None

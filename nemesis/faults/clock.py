@@ -13,7 +13,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class ClockFault(NodeFault, frozen=True):
-    """The base of faults that impose a condition on the target's clocks; undone by lifting it."""
+    """The base class of clock faults: ``do`` imposes a condition, and ``undo`` lifts it."""
 
     needs = (Skewable,)
 
@@ -47,8 +47,8 @@ class ClockFault(NodeFault, frozen=True):
 class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
     """A fault that sets the target's clocks forward or back.
 
-    They are set back if ``offset_ns`` is negative, and then stand still for that long.  The
-    fault is undone by letting them run on from the time they show.
+    A negative ``offset_ns`` sets a clock back, which means that it stands still for that long.
+    Undoing the fault does not correct the clock: it runs on from the time that it shows.
     """
 
     offset_ns: int
@@ -77,7 +77,7 @@ class SkewClock(ClockFault, frozen=True, tag="skew-clock"):
 class DriftClock(ClockFault, frozen=True, tag="drift-clock"):
     """A fault that makes the target's clocks run too fast or too slow.
 
-    They run fast by ``ppm`` millionths, and slow if that is negative.
+    ``ppm`` is the drift in parts per million: positive is fast, negative is slow.
     """
 
     ppm: int

@@ -77,8 +77,8 @@ class LoseDisk(EndingFault, frozen=True, tag="lose-disk"):
 class TearLog(EndingFault, frozen=True, tag="tear-log"):
     """A fault that kills the target during a write, so that its log ends in a part of a record.
 
-    The node cuts that part off.  It must not cut off more: no Raft survives the loss of entries
-    that a node had promised to keep.
+    On restart the node must drop the partial record and nothing more, because Raft is not safe if a
+    node loses entries that it has acknowledged.
     """
 
     needs = (Damageable, Killable)

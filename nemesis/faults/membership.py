@@ -44,8 +44,8 @@ class _Replaceable(Reconfigurable, DiskFaulty, Killable, Protocol): ...
 class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
     """A fault that replaces the target's machines by empty ones, one after the other.
 
-    Each node is removed from the cluster, its process ends, and all its data is lost.
-    The fault is undone by starting it, empty, and adding it.
+    Each node is removed from the cluster, its process is ended, and its data is deleted. Undoing
+    the fault starts the node with an empty disk and adds it to the cluster again.
     """
 
     needs = (Reconfigurable, DiskFaulty, Killable)

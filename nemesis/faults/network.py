@@ -42,7 +42,7 @@ CUT: Final = Cut()
 
 
 class Imposed(LinkFault, frozen=True):
-    """The base of faults that impose a condition on some links; undone by lifting it."""
+    """The base class of faults that impose a condition on links; ``undo`` lifts the condition."""
 
     needs = (Partitionable,)
 
@@ -63,7 +63,7 @@ class Imposed(LinkFault, frozen=True):
 
 
 class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
-    """The base of partitions, which silently cut links between nodes, or impose ``how`` instead."""
+    """The base class of partitions; ``how`` is the links' condition, by default a silent cut."""
 
     nodes_min = 2
 
@@ -79,7 +79,7 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
         return Evidence(where if self.how == CUT else f"{said.words}: {where}")
 
     def in_words(self, shape: str) -> str:
-        """Return the text ``shape``, followed by the links' condition unless that is a cut."""
+        """Return the description ``shape``; append the links' condition if it is not a cut."""
         return (
             shape
             if self.how == CUT
@@ -90,7 +90,7 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
 class LeaderSide(Enum):
     """The side of a partition on which the leader is put.
 
-    If both halves are equally large, the first counts as the minority.
+    If both halves have the same size, the first half counts as the minority.
     """
 
     ANY = "any"
@@ -159,8 +159,8 @@ class Bridge(Partition, frozen=True, tag="bridge"):
 class OneWay(Partition, frozen=True, tag="one-way"):
     """A partition that cuts links in one direction only.
 
-    ``dest`` does not hear ``source``, but ``source`` hears ``dest``.  A random ``dest`` is drawn
-    from the nodes that are not ``source``.
+    Messages from ``source`` to ``dest`` are lost; the other direction works. If ``dest`` is chosen
+    at random, the nodes of ``source`` are not candidates.
     """
 
     source: Target
@@ -182,8 +182,7 @@ class OneWay(Partition, frozen=True, tag="one-way"):
 class Shun(Partition, frozen=True, tag="shun"):
     """A partition in which the leader and the target's nodes do not hear each other.
 
-    All other nodes hear every node.  A random ``target`` is drawn from the
-    nodes that do not lead.
+    All other links work. If ``target`` is chosen at random, the leader is not a candidate.
     """
 
     target: Target
@@ -206,8 +205,7 @@ class Shun(Partition, frozen=True, tag="shun"):
 class Sieve(Partition, frozen=True, tag="sieve"):
     """A partition that cuts links between nodes at random.
 
-    Each is cut with probability ``chance``.  The two directions between two nodes are
-    drawn separately.
+    Each link is cut with probability ``chance``, independently for each direction.
     """
 
     chance: float
@@ -263,7 +261,7 @@ class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
         return together([await system.lift(part, how) for how, part in self.parts(links)])
 
     def parts(self, links: frozenset[Link]) -> Iterator[tuple[Flapping, frozenset[Link]]]:
-        """Yield, for each node, the condition that cuts it off in its turn, and its links."""
+        """Yield, for each node, a ``Flapping`` that isolates it in its turn, and its links."""
         nodes = sorted({link.source for link in links})
         for turn, node in enumerate(nodes):
             alone = partition.isolate([NodeId(other) for other in nodes], [NodeId(node)])
@@ -297,8 +295,8 @@ class SlowLinks(Imposed, frozen=True, tag="slow"):
 class Impair(Imposed, frozen=True, tag="impair"):
     """A fault that imposes the condition ``what`` on all links of the target's nodes.
 
-    That includes links with clients, unless the condition repeats requests: the transport of
-    clients never does that (law 2 of ``ClientSession``).
+    That includes links with clients, unless the condition duplicates requests: clients rely on
+    their transport never doing so (law 2 of ``ClientSession``).
     """
 
     target: Target
@@ -341,7 +339,8 @@ class ResetConnections(LinkFault, frozen=True, tag="reset"):
 class BadWeather(Imposed, frozen=True, tag="weather"):
     """A fault that loses, repeats and delays messages between the target and other nodes.
 
-    Each happens with its own probability.  A delayed message is overtaken by others.
+    ``loss``, ``duplication`` and ``straggling`` (a delay) are probabilities per message. Later
+    messages can overtake a delayed one.
     """
 
     nodes_min = 2
@@ -392,7 +391,7 @@ def _shuffled(scene: Scene) -> list[NodeId]:
 def _with_leader(
     order: list[NodeId], side: LeaderSide, leader: NodeId | None
 ) -> tuple[list[NodeId], str]:
-    """Return ``order`` with the leader first (smaller half) or last (larger half), and a note."""
+    """Return ``order`` with the leader moved to the half that ``side`` names, and a note on it."""
     if side is LeaderSide.ANY:
         return order, ""
     if leader is None:
@@ -406,7 +405,7 @@ def _with_leader(
 def _links_of(
     hit: Collection[NodeId], nodes: Sequence[NodeId], *, clients: bool = True
 ) -> frozenset[Link]:
-    """Return all links from and to the nodes ``hit``, including client links if ``clients``."""
+    """Return all links from and to any node in ``hit``; include client links if ``clients``."""
     everyone = (*nodes, CLIENTS) if clients else tuple(nodes)
     return frozenset(
         link

@@ -20,7 +20,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class EndingFault(NodeFault, frozen=True):
-    """The base of faults that end the node's process; undone by starting it again."""
+    """The base class of faults that end a node's process; ``undo`` starts the node again."""
 
     silences = True
 
@@ -84,8 +84,8 @@ class _CrashableKillable(Crashable, Killable, Protocol): ...
 class CrashAt(NodeFault, frozen=True, tag="crash-at"):
     """A fault that ends the target's process at a crash point; undone by starting it again.
 
-    An *effect* is a step of a node, such as a write to its disk.  The crash comes right before the
-    ``count``-th effect of the kind ``moment``, counted from 1.
+    The crash comes right before the node's ``count``-th effect of the kind ``moment``, counted from
+    1. An *effect* is one action of a node, such as a write to its disk.
     """
 
     moment: Moment = Moment.ANY

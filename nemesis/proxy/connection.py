@@ -1,15 +1,15 @@
-"""A proxied connection: two endpoints, and a pipe in each direction that a gate controls.
+"""A proxied connection: two sockets, and a pipe for each direction, controlled by a ``Gate``.
 
 These laws hold for each direction:
 
 1. Order is kept, and what is delivered is a prefix of what was sent.
 2. Nothing is delivered during a cut: buffered bytes, newly arriving bytes, and the news that the
    sender closed or died are all lost.
-3. A connection that lost anything in this way, or was opened during a cut, is *damaged*.  Its
-   stream has a hole, so it is aborted when the link is healed.
-4. A *deserted* side was not told that the other is gone.  Everything it sends is lost, and the
-   connection is damaged.
-5. At most ``Gate.buffer_max`` bytes, plus one read, are held; then the sender waits.
+3. A connection that lost anything during a cut, or was opened during one, is *damaged*. Bytes may
+   be missing from its stream, so it is aborted when the link is healed.
+4. A side is *deserted* if the other side was closed without telling it (a half-open connection).
+   Everything that a deserted side sends is lost, and the connection is damaged.
+5. At most ``Gate.buffer_max`` bytes, plus one read, are buffered; then the sender must wait.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class _Ending(Enum):
 
 
 class _Pipe:
-    """One direction of a connection."""
+    """One direction of a connection: it reads from a source socket and writes to a sink socket."""
 
     __slots__ = (
         "_connection",
@@ -77,12 +77,12 @@ class _Pipe:
 
     @property
     def swallows(self) -> bool:
-        """Return whether everything that arrives is dropped."""
+        """Return whether incoming data is dropped: the link is cut, or the source is deserted."""
         return self.gate.cut or self.deserted
 
     @property
     def must_be_silent(self) -> bool:
-        """Return whether a cut or half-open link hides the connection's end from the source."""
+        """Return whether the source must not see a reset, as the link is cut or half-open."""
         return self.gate.cut or (self.deserted and self.gate.half_open)
 
     def readable(self) -> None:
@@ -105,7 +105,7 @@ class _Pipe:
             self.end(_Ending.CLOSED)
 
     def read_pending(self) -> None:
-        """Read now what the event loop would have read in its next turn."""
+        """Read from the source right now, without waiting for the event loop to report data."""
         if not self._source.closed and self._source.ready and not self._ended:
             self.readable()
 
@@ -119,7 +119,7 @@ class _Pipe:
             self._connection.put_into_relay(self, data)
 
     def put(self, data: memoryview) -> None:
-        """Pass ``data`` on, now or when the gate allows it."""
+        """Send ``data`` to the sink; buffer it if the gate delays it or the sink is not ready."""
         gate = self.gate
         if self.swallows:
             gate.counts.bytes_dropped += len(data)
@@ -156,7 +156,7 @@ class _Pipe:
         self.flush()
 
     def end(self, ending: _Ending) -> None:
-        """Record that the source closed or is gone; the sink learns it after the held data."""
+        """Record that the source closed or was reset; the sink is told after the buffered data."""
         self._ended = True
         self._source.watch_read(None)
         if self.swallows:
@@ -165,7 +165,7 @@ class _Pipe:
             self._hold(self.gate.hold_end_s(self._loop.time()), ending)
 
     def flush(self) -> None:
-        """Deliver what is due, in order, as far as the sink takes it."""
+        """Write the buffered data that is due to the sink, in order, until the sink is full."""
         while self._held and self._sink.ready and not self._sink.closed:
             release_at, item = self._held[0]
             if release_at > self._loop.time():
@@ -221,7 +221,7 @@ class _Pipe:
         self.flush()
 
     def drop_held(self) -> None:
-        """Drop what is held, because the link was cut.  Later data is lost, too."""
+        """Drop the buffered data because the link was cut; any loss damages the connection."""
         if self._held:
             self.gate.counts.bytes_dropped += self.held_bytes
             self._connection.damaged = True
@@ -229,7 +229,7 @@ class _Pipe:
         self.watch()
 
     def desert(self) -> None:
-        """Close the sink without the source learning of it."""
+        """Reset the sink without telling the source, which leaves the connection half-open."""
         if self._sink.closed or self.swallows:
             return
         self.gate.counts.connections_deserted += 1
@@ -245,16 +245,16 @@ class _Pipe:
         self._set_timer(None)
 
     def release(self) -> None:
-        """Make all held data due now, because the condition that held it was lifted."""
+        """Deliver all buffered data now, because the condition that delayed it was lifted."""
         self._held = deque((0.0, item) for _, item in self._held)
         self.flush()
 
 
 class Connection:
-    """A connection that was accepted, and the one to the target that was opened for it.
+    """A proxied connection: the socket accepted from a caller, and a socket to the target.
 
-    The endpoint ``near`` is the side that opened the connection, ``far`` is the target.  ``on_end``
-    is called once, when both are closed.
+    ``_near`` is the caller's endpoint and ``_far`` the target's. The callback ``on_end`` is called
+    once, when both are closed.
     """
 
     __slots__ = ("_far", "_near", "_on_end", "_wake", "backward", "damaged", "forward", "relay")
@@ -281,7 +281,7 @@ class Connection:
         self._near.attach(accepted)
 
     def open(self, target: Address | None) -> None:
-        """Connect to ``target``; if it is ``None`` no node listens, and the connection is refused.
+        """Connect to ``target``; if it is ``None`` (no node listens), refuse the connection.
 
         While the link to the target is cut, the target does not see the connection.
         """
@@ -366,7 +366,7 @@ class Connection:
         self._take_from_relay()
 
     def release(self) -> None:
-        """Deliver all held data now, because the conditions that held it were lifted."""
+        """Deliver all buffered data now, because the conditions that delayed it were lifted."""
         if self.relay is not None:
             self.relay.let_all_go()
             self._take_from_relay()

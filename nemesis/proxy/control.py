@@ -35,13 +35,13 @@ from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 
 CUT: Final = Cut()
 UNDER_WAY_S: Final = 0.5
-"""The seconds after the pause of a node in which its earlier messages may still arrive."""
+"""A paused node's earlier messages may still arrive for this many seconds after the pause."""
 
 MAIN: Final = ""
-"""The name of a node's service if it has only one."""
+"""The default service name, for nodes that listen on only one port."""
 
 Opener: TypeAlias = Callable[[socket.socket], str | None]
-"""Given an accepted socket, returns the node that opened the connection, or ``None``."""
+"""A function that returns which node opened an accepted socket, or ``None`` if unknown."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -59,10 +59,9 @@ class _Imposed:
 class ProxyLayer:
     """All proxies of a cluster.  Systems use it to implement ``Partitionable``.
 
-    There is a proxy from every node, and from the clients, to every other node.  Its connections
-    carry two links: source to target (what the opening side sends) and target to source (the
-    answers).  A fault on a link therefore acts on the connections of two proxies, in one direction
-    each.
+    There is a proxy from every node, and from the clients, to every other node. A proxy's
+    connections use two links: one for requests, and the opposite one for answers. So a fault on the
+    link from A to B hits the requests in A's proxy to B, and the answers in B's proxy to A.
 
     A node may have several services, each at a port of its own; they share the links of their node.
     If nodes exchange addresses, each service needs an address that is the same for all callers
@@ -85,15 +84,17 @@ class ProxyLayer:
         opener: Opener | None = None,
         has_lines: bool = False,
     ) -> None:
-        """Listen for every pair.  No target is known yet.
+        """Open a listening port for every pair; ``retarget`` later says where each node listens.
 
         Args:
             nodes: The names of the nodes.
-            rng: Draws latencies, and what happens to calls.
-            multiplexed: Tells the calls within a stream apart, if the system has such streams.
+            rng: The random generator for latencies and for faults of single calls.
+            multiplexed: The parser for streams that carry many calls, if the system has such
+                streams.
             services: The names of the services that every node has.
-            opener: Identifies who connects to a shared address; shared addresses require it.
-            has_lines: True if each message between two nodes is a line.
+            opener: A function that finds the node behind an accepted socket. Without it there are
+                no shared addresses.
+            has_lines: True if nodes send each other one message per line of text.
 
         Raises:
             ProxyUnavailable: The operating system has run out of ports or sockets.
@@ -147,8 +148,8 @@ class ProxyLayer:
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
 
-        They stay the same for the life of the layer.  Nodes have such addresses for the first
-        service only, which is also the default.
+        The address stays the same for the life of the layer. ``service`` defaults to the first
+        service; if ``source`` is a node, only the first service has such an address.
         """
         return self._proxy(Link(source, target), service).address
 
@@ -159,7 +160,7 @@ class ProxyLayer:
     def retarget(self, node: str, host: str, port: int, service: str | None = None) -> None:
         """Record that ``node`` listens at ``host`` (an IPv4 address) and ``port`` from now on.
 
-        ``service`` is the one that listens there; ``None`` means all of them.
+        ``service`` names the service that listens there; ``None`` means all services of the node.
         """
         for proxy in self._toward(node, service):
             proxy.retarget(host, port)
@@ -202,10 +203,10 @@ class ProxyLayer:
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Impose ``condition`` on ``links``, in addition to the conditions already active there.
 
-        A ``Cut`` is silent: connections are still accepted. While the way to the target is cut, the
-        target is not dialed; while the way back is cut, its data is read but not passed on. A
-        condition on calls begins by breaking the existing connections, unless a relay has parsed
-        their calls from the first byte.
+        A ``Cut`` is silent: connections are still accepted. While the link to the target is cut,
+        the proxy does not connect to the target; while the link back is cut, it discards the
+        target's data. A condition on single calls first breaks the connections that have no relay,
+        because calls can only be parsed from the first byte of a connection.
         """
         gates = [self._gate(link) for link in sorted(frozenset(links))]
         imposed = _Imposed(
@@ -218,12 +219,13 @@ class ProxyLayer:
             self._begin(gates, condition)
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
-        """Lift a condition that was imposed on the same links; other conditions stay.
+        """Undo one ``impose`` with the same ``links`` and ``condition``; other conditions stay.
 
-        Data that it held back is delivered now. A connection is reset if its stream has a hole: it
-        lost data or a close, or was opened during a cut. Other connections stay open.
+        Delayed data is delivered now. A connection is reset if it lost data or a close, or was
+        opened during a cut; other connections stay open.
 
-        Return what happened on the links since it was imposed, and whether it affected any traffic.
+        Return what happened on the links while the condition was active, and whether it affected
+        any traffic.
         """
         wanted = frozenset(links)
         for imposed in self._imposed:
@@ -241,9 +243,9 @@ class ProxyLayer:
         return evidence_of(condition, since)
 
     async def reset(self, links: Collection[Link]) -> Evidence:
-        """Break the connections that use ``links``, in either direction, now and visibly.
+        """Reset all connections that use any of ``links``, so that both sides notice at once.
 
-        Return how many were broken, in words.
+        Return an ``Evidence`` that says how many connections were broken.
         """
         carrying = self._carrying(self._gate(link) for link in links)
         broken = sum(proxy.reset() for proxy in carrying)
@@ -252,7 +254,7 @@ class ProxyLayer:
     async def heal(self) -> str:
         """Lift all conditions, as ``lift`` does.
 
-        Return what happened since the last heal.
+        Return a summary of what happened on all links since the last ``heal``.
         """
         proxies = tuple(self._proxies.values())
         for imposed in self._imposed:
@@ -307,12 +309,12 @@ class ProxyLayer:
             proxy.mend()
 
     def _accept_shared(self) -> None:
-        """Accept pending connections at shared addresses, so that current conditions hit them."""
+        """Accept the connections waiting at shared addresses, before the conditions change."""
         for listener in self._shared.values():
             listener.accept()
 
     def _flap(self, imposed: _Imposed, flapping: Flapping, period: int) -> None:
-        """Begin another period of a ``Flapping``."""
+        """Begin period number ``period`` of a ``Flapping``: cut or restore its links."""
         if (cuts := flapping.cuts_in(period)) != imposed.cuts:
             imposed.cuts = cuts
             gates = [self._gate(link) for link in sorted(imposed.links)]

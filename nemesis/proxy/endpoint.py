@@ -11,15 +11,15 @@ from typing import Final
 UNSENT_MAX: Final = 16384
 """The number of unsent bytes that the kernel may hold for a target that does not read.
 
-A cut cannot take back what the kernel has; this keeps it to one segment (64 KiB at most) instead of
-megabytes.
+A cut cannot recall bytes that the kernel has already accepted. This limit keeps them to one segment
+(64 KiB at most) instead of megabytes.
 """
 
 _LINGER_NOT: Final = struct.pack("ii", 1, 0)
 
 
 class Endpoint:
-    """A non-blocking socket, and what the event loop watches it for.  Inert once closed.
+    """A non-blocking socket with its event-loop callbacks; after ``close`` none can be set.
 
     ``ready`` means that the socket is connected, so that it may be read and written.
     """

@@ -42,7 +42,7 @@ _SAID: Final = (
     ("replies_delayed", "delayed", "reply"),
     ("connections_broken", "broke", "connection"),
 )
-"""The reported fields of ``LinkCounts``, each with a verb and the noun that it counts."""
+"""The wording of summaries, as rows of (field of ``LinkCounts``, verb, noun)."""
 
 _MEDDLED: Final = {
     Meddling.DROP_REQUEST: "requests_dropped",
@@ -55,7 +55,7 @@ _MEDDLED: Final = {
 
 
 def evidence_of(condition: Condition, since: Sequence[LinkCounts]) -> Evidence:
-    """Return evidence of the effect of ``condition``, from the counts ``since`` it was imposed."""
+    """Describe the effect of ``condition``; ``since`` has each link's counts since it began."""
     met = any(getattr(did, name) for did in since for name in _proofs(condition))
     return Evidence(summary(since), effect=True) if met else UNMET
 
@@ -70,7 +70,7 @@ def summary(since: Sequence[LinkCounts]) -> str:
 
 
 def _proofs(condition: Condition) -> tuple[str, ...]:
-    """Return the names of the counts that grow when ``condition`` affects traffic."""
+    """Return the fields of ``LinkCounts`` that grow when ``condition`` affects traffic."""
     match condition:
         case Cut() | Flapping():
             return "bytes_dropped", "connections_unheard"

@@ -37,20 +37,20 @@ class LinkCounts:
     Attributes:
         bytes_passed: Bytes given to the target's kernel.
         bytes_dropped: Bytes that were lost in a cut, or sent on a half-open connection.
-        bytes_delayed: Bytes held back by latency or a limited rate, whatever became of them.
+        bytes_delayed: Bytes delayed by latency or a rate limit, even if they were dropped later.
         ends_delayed: Connection closes that were delivered late.
         connections_opened: Connections accepted from the link's source.
         connections_refused: Accepted connections that were refused immediately.
         connections_unheard: Connections opened while this link was cut, and therefore never
             answered.
-        connections_broken: Connections aborted by a reset or a refusal, or because they had a hole
-            when the link was healed.
+        connections_broken: Connections aborted by a reset or a refusal, or on healing because they
+            had lost data.
         connections_deserted: Connections closed at the link's target without its source learning of
             it.
         requests_dropped, requests_repeated, requests_delayed, requests_overtaken, requests_failed:
-            Calls that the link's source made.
-        replies_dropped: Replies to calls of the link's source, if a condition of this link drops
-            them; or replies of the link's source that were lost like any message.
+            Requests from the link's source that were hit in each of these ways.
+        replies_dropped: Replies lost because of a condition on this link: replies to the source's
+            calls (``DROP_REPLY``), or replies that the source sent (``Weather``).
         replies_delayed: Replies of the link's source that were delayed.
     """
 
@@ -80,12 +80,12 @@ class LinkCounts:
 class Gate:
     """The state of one link, shared by the two proxies whose connections use it.
 
-    A link carries the requests of the connections that its source opened, and the replies of those
-    that its target opened. Both pass through this gate, so cutting it stops all traffic in this
-    direction only.
+    The link from A to B carries the requests on connections that A opened, and the replies on
+    connections that B opened. Both pass through this gate, so cutting it stops all traffic from A
+    to B, and none from B to A.
 
-    ``is_plain`` is true if no condition concerns bytes.  ``heard_at`` is when the source last sent
-    anything while the link was plain, in the event loop's time.
+    ``is_plain`` is true if the link is not cut, slow or throttled. ``heard_at`` is the event loop's
+    time at which the source last sent anything while the link was plain.
     """
 
     __slots__ = (

@@ -28,13 +28,13 @@ Header: TypeAlias = tuple[bytes, bytes]
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEADER_BYTES: Final = 9
 FRAME_MAX: Final = 16384
-"""The largest frame, in bytes, that every peer accepts without being asked."""
+"""The largest frame payload, in bytes, that every HTTP/2 peer must accept."""
 WINDOW_FIRST: Final = 65_535
 STREAM_WINDOW: Final = 1 << 20
 CONNECTION_WINDOW: Final = 1 << 24
-"""The bytes that a peer may send ahead on all streams; ``STREAM_WINDOW`` is per stream."""
+"""The flow-control window that we grant for all streams together, in bytes."""
 GRANT_MIN: Final = 1 << 17
-"""Granting fewer bytes than this is not worth a frame."""
+"""A WINDOW_UPDATE frame is sent only once at least this many bytes can be granted."""
 BLOCK_BYTES_MAX: Final = 1 << 20
 
 
@@ -50,13 +50,13 @@ OUR_OWN: Final = frozenset(
         SettingsFrame.MAX_FRAME_SIZE,
     }
 )
-"""Settings that concern only one hop and are not passed on."""
+"""The HTTP/2 settings that concern only one side of the relay, and so are not forwarded."""
 
 KNOWN_SETTING_MAX: Final = 0xFF
-"""Settings with a higher number are not passed on.
+"""Settings whose identifier is higher than this are not forwarded.
 
-Hyperframe writes only the last byte of a setting's number.  The higher ones are extensions, such as
-gRPC's permission to send binary metadata unencoded; without that setting, gRPC uses base64.
+Hyperframe writes only the lowest byte of an identifier. Higher identifiers belong to extensions,
+such as gRPC's unencoded binary metadata; without that setting, gRPC uses base64.
 """
 
 
@@ -72,8 +72,8 @@ class Headers:
 class Data:
     """A piece of a stream's data; ``end`` says whether it ends the stream.
 
-    ``credit`` is the flow-control window of the peer that the data came from. Once the data is sent
-    on, that window grows again by the same number of bytes.
+    ``credit`` is the flow-control window of the peer that sent the data. When the data is
+    forwarded, that peer is allowed to send as many bytes again.
     """
 
     data: bytes
@@ -94,7 +94,7 @@ Item: TypeAlias = Headers | Data | Reset
 class Inflow:
     """The flow-control window that we grant a peer on one stream.
 
-    Small grants are collected until they are worth a frame.
+    Grants are added up, and sent as one WINDOW_UPDATE frame once they reach ``GRANT_MIN``.
     """
 
     __slots__ = ("_hop", "_owed", "_stream")
@@ -114,8 +114,8 @@ class Inflow:
 class Outflow:
     """The data that we send on one stream, in order, as far as flow control allows.
 
-    Everything waits until the stream is opened (``stream`` is 0 until then), and while the flow is
-    ``held``.  Items that are put in after the end of the stream are lost.
+    Items are queued until the stream is opened (``stream`` is 0 until then), and while ``held`` is
+    true. Items added after the end of the stream are dropped.
     """
 
     __slots__ = ("_closed", "_hop", "_items", "_window", "held", "stream")
@@ -203,8 +203,8 @@ class Outflow:
 class Hop:
     """Our end of the connection with one peer.
 
-    ``out`` collects the bytes to send to the peer.  ``flows`` has the streams on which something
-    may still be sent.
+    ``out`` collects the bytes to send to the peer. ``flows`` has the ``Outflow`` of each stream on
+    which we may still send.
     """
 
     def __init__(self) -> None:
@@ -218,7 +218,7 @@ class Hop:
         self._begun: HeadersFrame | None = None
 
     def begin(self, preface: bytes = b"") -> None:
-        """Send the preface (as a client), our settings and the first window."""
+        """Send ``preface`` (only clients have one), our settings and the first window update."""
         self.out += preface
         settings = {SettingsFrame.INITIAL_WINDOW_SIZE: STREAM_WINDOW}
         if preface:  # Only clients decide about pushes; a server must not send this.
@@ -273,7 +273,7 @@ class Hop:
     def headers(self, frame: HeadersFrame) -> list[Header]:
         """Decode the headers of a frame.
 
-        The decoder has state, so this must be called once for each frame, in their order.
+        The HPACK decoder has state, so call this exactly once for each HEADERS frame, in order.
 
         Raises:
             RelayError: The headers cannot be read.
@@ -331,10 +331,10 @@ class Hop:
 
 
 def encode(headers: Sequence[Header]) -> bytes:
-    """Return a block of headers that any decoder can read, whatever it has read before.
+    """Encode ``headers`` as an HPACK block that does not depend on any earlier block.
 
-    The headers are marked as never indexed (RFC 7541, 6.2.3) and leave the receiver's table alone,
-    so that blocks may be left out, repeated and moved.
+    The headers are marked as never indexed (RFC 7541, 6.2.3), so they do not change the receiver's
+    table. The relay can therefore drop, repeat and reorder blocks.
     """
     never = [NeverIndexedHeaderTuple(name, value) for name, value in headers]
     return Encoder().encode(never, huffman=False)

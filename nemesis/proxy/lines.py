@@ -1,6 +1,6 @@
-"""A relay for connections whose messages are lines: it can lose, repeat and delay single ones.
+"""A relay for protocols with one message per line: it can drop, repeat and delay single lines.
 
-It is pure, as ``Relay`` is: callers feed bytes in, take bytes out, and tell it the time.
+It does no input or output: callers feed bytes in, take bytes out, and tell it the time.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class LineRelay:
     """The relay of one connection between two nodes.
 
     ``forward`` is the link from the node that opened the connection, ``backward`` the link back.
-    The connection sends the bytes in ``to_server`` and ``to_client``, and clears them.
+    Output collects in ``to_server`` and ``to_client``; the caller sends and clears these buffers.
     """
 
     def __init__(self, forward: Gate, backward: Gate) -> None:
@@ -34,14 +34,14 @@ class LineRelay:
         self._late: list[_Late] = []
 
     def receive(self, from_client: bool, data: bytes | memoryview, now: float) -> None:
-        """Take data from one side; ``now`` is in seconds, on any clock that goes forward."""
+        """Handle bytes from the client or the server; ``now`` is monotonic time in seconds."""
         *lines, rest = (self._unfinished[from_client] + data).split(b"\n")
         self._unfinished[from_client] = rest
         for line in lines:
             self._take(_Late(now, from_client, line + b"\n"))
 
     def _take(self, message: _Late) -> None:
-        """Draw the fate of a message, and drop, delay or send it accordingly."""
+        """Drop, delay, repeat or just send ``message``, at random as the link's conditions say."""
         gate = self._gates[message.to_server]
         fate = fate_of_request(gate.calls, "", gate.draw)
         gate.counts.requests_dropped += fate.lost
@@ -56,7 +56,7 @@ class LineRelay:
         (self.to_server if message.to_server else self.to_client).extend(message.line * copies)
 
     def next_due(self) -> float | None:
-        """Return when ``let_go`` must be called, in seconds; ``None`` if nothing waits."""
+        """Return the time in seconds at which to call ``let_go``; ``None`` if nothing waits."""
         return min((message.due for message in self._late), default=None)
 
     def let_go(self, now: float) -> None:

@@ -1,4 +1,4 @@
-"""A listener on loopback, which survives a shortage of sockets."""
+"""A listening socket on loopback that keeps working after file descriptors have run out."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS,
 class Listener:
     """Listens on a free port of loopback and hands every accepted socket to ``admit``.
 
-    It belongs to the event loop that runs when it is made.
+    It is bound to the event loop that is running when it is created.
     """
 
     def __init__(self, purpose: object, admit: Callable[[socket.socket], None]) -> None:
@@ -42,7 +42,7 @@ class Listener:
         self._loop.add_reader(self._socket, self.accept)
 
     def accept(self) -> None:
-        """Admit all connections that wait to be accepted; do nothing once closed."""
+        """Accept all waiting connections and pass them to ``admit``; do nothing once closed."""
         for _ in range(0 if self._closed else _BACKLOG):
             try:
                 accepted, _address = self._socket.accept()

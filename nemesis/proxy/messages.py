@@ -10,10 +10,10 @@ PREFIX: Final = struct.Struct("!BI")
 
 
 class InnerCall(NamedTuple):
-    """A request or a reply that shares a message with others.
+    """One request or reply within a gRPC message that can carry several.
 
-    ``number`` identifies the call in its stream; ``method`` is "" in a reply.  ``content`` is
-    opaque: only the ``Multiplexed`` object that split the message can read it.
+    ``number`` identifies the call in its stream; ``method`` is "" in a reply. ``content`` is opaque
+    to the relay and is used only by the ``Multiplexed`` implementation.
     """
 
     number: int
@@ -24,7 +24,8 @@ class InnerCall(NamedTuple):
 class Multiplexed(Protocol):
     """The interface to a system's format for packing many calls into the messages of one stream.
 
-    Every reply has the number of its request.  Numbers from ``COPY`` on are free for the relay.
+    A reply has the same number as its request. The system must not use numbers from ``COPY``
+    upward, which the relay gives to duplicated requests.
     """
 
     def carries(self, method: str) -> bool:
@@ -65,7 +66,7 @@ class MessageSplitter:
         self._inbox = bytearray()
 
     def receive(self, data: bytes) -> Iterator[tuple[int, bytes]]:
-        """Yield the messages that are complete by now, each with its flag (1: compressed)."""
+        """Add ``data``; yield (flag, message) for each complete message. Flag 1 is compressed."""
         inbox = self._inbox
         inbox += data
         while len(inbox) >= PREFIX.size:

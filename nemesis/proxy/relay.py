@@ -1,11 +1,11 @@
 """A relay for HTTP/2 that can lose, repeat, delay, reorder and fail single gRPC calls.
 
-It is an HTTP/2 peer of both sides, so that a call may be left out, repeated or held back: streams
-have their own numbers on the server's side, and each hop has its own windows.  It knows nothing of
-protobuf.  A call is
+The relay is a full HTTP/2 peer of both client and server, so that it can drop, repeat or delay a
+call: stream numbers and flow-control windows are separate on each side. It knows nothing of
+protobuf. A call is
 
 * a stream, whatever it carries; or
-* one of the calls that share messages, in streams that a ``Multiplexed`` knows.
+* one of many requests packed into the messages of a stream, if a ``Multiplexed`` can split them.
 
 Protocols other than HTTP/2 pass unchanged, and so do messages that cannot be read.  The relay is
 pure: callers feed bytes in, take bytes out, and tell it the time.
@@ -62,8 +62,8 @@ _LAST_STREAM: Final = 0x7FFFFFFF
 class _Call:
     """A stream that the client opened.
 
-    ``requests`` are its streams to the server: several if the call is repeated, none if it is lost.
-    ``reply`` is the way back to the client.
+    ``requests`` has the matching streams to the server: several if the call is repeated, none if it
+    is dropped. ``reply`` is the outgoing stream to the client.
     """
 
     method: str
@@ -76,7 +76,7 @@ class _Call:
     reply_ended: bool = False
     multiplexed: _Shared | None = None
     headed: bool = False
-    """True if the relay has begun the answer itself, before the server did."""
+    """True if the relay has sent reply headers itself, so that the server's must be skipped."""
 
 
 @dataclass(slots=True, eq=False)
@@ -86,14 +86,14 @@ class _Shared:
     requests: MessageSplitter = field(default_factory=MessageSplitter)
     replies: MessageSplitter = field(default_factory=MessageSplitter)
     replies_lost: set[int] = field(default_factory=set)
-    """The numbers of calls that are executed but not answered."""
+    """The numbers of the calls whose replies are to be dropped."""
 
 
 @dataclass(slots=True, eq=False)
 class _Waiting:
-    """A send (``go``) that is postponed until ``due``, in seconds.
+    """A postponed send: the callback ``go`` is called at the time ``due``, in seconds.
 
-    If ``overtaken`` is set, it happens as soon as a later request has passed.
+    If ``overtaken`` is set, ``go`` is called earlier, as soon as a later request has been sent.
     """
 
     due: float
@@ -105,8 +105,8 @@ class _Waiting:
 class ConnectionRelay:
     """The relay of one connection.
 
-    ``forward`` is the link of its requests, ``backward`` that of its replies.  The connection sends
-    the bytes in ``to_server`` and ``to_client``, and clears them.
+    ``forward`` is the gate for requests, ``backward`` the gate for replies. Output collects in
+    ``to_server`` and ``to_client``; the caller sends and clears these buffers.
     """
 
     def __init__(
@@ -123,7 +123,7 @@ class ConnectionRelay:
         self._first = {True: bytearray(), False: bytearray()}
         self._calls: dict[int, _Call] = {}
         self._answered: dict[int, tuple[int, _Call]] = {}
-        """The client's stream number (0 for a copy) and the call of each stream to the server."""
+        """Maps a server-side stream number to (client-side number, or 0 for a duplicate; call)."""
         self._forgotten_last = 0
         """The highest client-side number of any stream that was removed from ``_answered``."""
         self._server_leaves = False
@@ -137,7 +137,7 @@ class ConnectionRelay:
     # --- in and out --------------------------------------------------------------------
 
     def receive(self, from_client: bool, data: bytes | memoryview, now: float) -> None:
-        """Take data from one side; ``now`` is in seconds, on any clock that goes forward.
+        """Handle bytes from the client or the server; ``now`` is monotonic time in seconds.
 
         Raises:
             RelayError: One side broke the protocol, so the connection is of no further use.
@@ -197,7 +197,7 @@ class ConnectionRelay:
                     pass
 
     def _renumbered(self, last: int) -> int:
-        """Translate ``last``, the last stream that the server received, to the client's numbering.
+        """Translate ``last``, the last stream number in the server's GOAWAY, for the client.
 
         Clients assume that later streams were not executed, and gRPC retries them automatically. So
         the result must also cover finished calls, whose answers may be late or lost.
@@ -208,11 +208,11 @@ class ConnectionRelay:
     # --- what waits --------------------------------------------------------------------
 
     def next_due(self) -> float | None:
-        """Return when ``let_go`` must be called, in seconds; ``None`` if nothing waits."""
+        """Return the time in seconds at which to call ``let_go``; ``None`` if nothing waits."""
         return min((waiting.due for waiting in self._waiting), default=None)
 
     def let_go(self, now: float) -> None:
-        """Release everything that is due."""
+        """Send the delayed requests and replies that are due at ``now``."""
         self._now = now
         self._let_go([waiting for waiting in self._waiting if waiting.due <= now])
 
@@ -221,7 +221,7 @@ class ConnectionRelay:
         self._let_go(list(self._waiting))
 
     def _overtake(self, before: list[_Waiting]) -> None:
-        """Release the items of ``before`` that were held back until a later request had passed."""
+        """Send the requests in ``before`` that were waiting to be overtaken by a later request."""
         self._let_go([waiting for waiting in before if waiting.overtaken])
 
     def _let_go(self, due: list[_Waiting]) -> None:
@@ -290,7 +290,7 @@ class ConnectionRelay:
         return call
 
     def _send(self, number: int, call: _Call, flow: Outflow | None = None) -> None:
-        """Open a stream to the server for ``call``; ``number`` is 0 if it is a copy."""
+        """Open a stream to the server; ``number`` is the client's stream, or 0 for a duplicate."""
         if flow is None:
             flow = Outflow(self._server)
             call.requests.append(flow)
@@ -410,7 +410,7 @@ class ConnectionRelay:
     # --- replies -----------------------------------------------------------------------
 
     def _reply_to(self, frame: Frame) -> _Call | None:
-        """Return the call whose client gets ``frame``; ``None`` for copies and unknown streams."""
+        """Return the call that ``frame`` answers; ``None`` for duplicates and unknown streams."""
         number, call = self._answered.get(frame.stream_id, (0, None))
         return call if number else None
 
@@ -522,5 +522,5 @@ class ConnectionRelay:
 
 
 def _may_be_settings(heard: bytearray) -> bool:
-    """Return whether ``heard`` can begin a SETTINGS frame, which HTTP/2 servers send first."""
+    """Return whether ``heard`` could start a SETTINGS frame, which HTTP/2 servers send first."""
     return len(heard) < HEADER_BYTES or (heard[3] == SettingsFrame.type and not any(heard[5:9]))

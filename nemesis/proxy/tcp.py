@@ -15,10 +15,10 @@ from hearsay.nemesis.proxy.relay import ConnectionRelay
 
 
 class Proxy:
-    """Passes the connections that it is given on to a target, which may change.
+    """Forwards accepted connections to a target address, which ``retarget`` can change.
 
-    ``forward`` gates what the opening side sends, ``backward`` what it hears.  The proxy belongs to
-    the running event loop and runs no task: every byte moves in a callback.
+    ``forward`` is the gate for bytes from the caller, ``backward`` for bytes to the caller. The
+    proxy starts no task: all bytes move in callbacks of the running event loop.
     """
 
     def __init__(
@@ -30,12 +30,12 @@ class Proxy:
         listens: bool = True,
         has_lines: bool = False,
     ) -> None:
-        """Listen immediately on a free port, unless all connections will come through ``admit``.
+        """Listen on a free port at once, unless ``listens`` is false.
 
         Args:
-            forward, backward: The two links that its connections use.
-            multiplexed: Tells calls within a stream apart.
-            listens: True if the proxy has a port of its own.
+            forward, backward: The gates of the links to the target and back.
+            multiplexed: The parser for streams that carry many calls, if there are any.
+            listens: True if the proxy has its own port; otherwise sockets are passed to ``admit``.
             has_lines: True if each message on its connections is a line.
 
         Raises:
@@ -94,8 +94,8 @@ class Proxy:
     def tell_calls_apart(self) -> None:
         """Break the connections that have no relay, so that their clients connect again.
 
-        A condition on calls needs a relay that has parsed the connection from its first byte.
-        Connections on a cut or half-open link are broken later, when that condition is lifted.
+        Faults of single calls need a relay that has parsed the connection from its first byte.
+        Connections on a cut or half-open link are broken only when the link is restored.
         """
         for connection in self._each():
             if connection.relay is None:
@@ -103,7 +103,7 @@ class Proxy:
                 self._mend(connection)
 
     def swallow_pending(self) -> None:
-        """Drop the data that reached the kernel during a cut that is about to be lifted.
+        """Read and drop the data that is waiting in the kernel, just before a cut is lifted.
 
         It would be delivered late otherwise, although it was sent during the cut.
         """
@@ -128,7 +128,7 @@ class Proxy:
             self._break(connection)
 
     def reset(self) -> int:
-        """Break all connections visibly, and return how many there were.  New ones may be made."""
+        """Reset all connections, and return how many there were. New ones are still accepted."""
         count = len(self._connections)
         for connection in self._each():
             self._break(connection)
@@ -153,7 +153,7 @@ class Proxy:
         connection.abort()
 
     def admit(self, accepted: socket.socket) -> None:
-        """Connect the socket ``accepted`` to the target, or refuse it if the link is full."""
+        """Connect ``accepted`` to the target, or refuse it if ``connections_max`` is reached."""
         forward, backward = self.forward, self.backward
         forward.counts.connections_opened += 1
         most = forward.connections_max

@@ -50,7 +50,7 @@ class MonotonicClock:
             self._set_timer(time)
 
     def cancel(self) -> None:
-        """Cancel the wake-up asked for, if any."""
+        """Cancel the pending ``wake_at``, if any."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -78,7 +78,7 @@ class MonotonicClock:
 
 
 class FaultyClock(MonotonicClock):
-    """A monotonic clock that can be made wrong."""
+    """A monotonic clock into which faults can be injected: offsets, drift and jumps."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -44,7 +44,7 @@ GATEWAY_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime.gateway.g
 
 
 class ReservedPort:
-    """A port on loopback that the system gives to no other program until ``close``.
+    """A loopback port that the operating system gives to no other program until ``close``.
 
     Servers that set SO_REUSEADDR, such as gRPC's and ours, can still listen on it. So a node that
     is restarted keeps its address.
@@ -69,13 +69,13 @@ class NodeSpec:
             start.
         peers: The addresses under which it reaches the other nodes, for instance those of proxies.
         directory: The directory of its data, trace, log and configuration file.
-        timing, topology: These sections of the configuration file.
-        bug: The wrong variant from the bug zoo to run, if any.
+        timing, topology: The sections of the same names in its configuration file.
+        bug: The name of the mutant to run, if any.
         seed: Seed of its election timeouts; ``None`` draws one from the OS.
         tls: The directory with its certificates; ``None`` for links without TLS.
         metrics: The address at which it serves its metrics, if it does; port 0 means any free port.
         members: The first members of the cluster; ``None`` for this node and all its peers.
-        suffers: True if the node obeys commands that impose faults on it (``runtime.faults``).
+        suffers: True if the node accepts fault commands on standard input (``runtime.faults``).
     """
 
     id: NodeId
@@ -143,9 +143,9 @@ class NodeProcess:
         return self._process.running
 
     async def start(self, *, rebuild: bool = False) -> Started:
-        """Start the node; return when it serves. If it already runs, return its start report.
+        """Start the node unless it is running; return what it reported when it became ready.
 
-        ``rebuild`` allows it to find its data lost or damaged, and to fetch them from the others.
+        If ``rebuild`` is set, a node with lost or damaged data fetches it from the other nodes.
 
         Raises:
             ProcessFailed: It ended or was not ready in time; the message has its last log lines.
@@ -176,8 +176,8 @@ class NodeProcess:
     async def impose(self, condition: MachineCondition) -> Evidence:
         """Impose ``condition`` until it is lifted, even if the node is restarted meanwhile.
 
-        For a clock condition, return how far the clock is now off. Return empty evidence for other
-        conditions, and if the node is paused or is not running.
+        For a clock condition, return an ``Evidence`` of how far the clock is now off. The result is
+        empty for other conditions, and if the node is paused or not running.
         """
         self._conditions.append(condition)
         told = await self._suffer(Impose(condition))
@@ -189,8 +189,7 @@ class NodeProcess:
     async def lift(self, condition: MachineCondition) -> Evidence:
         """Undo one ``impose`` with the same condition. Do nothing if it is not active.
 
-        For conditions of disks, return whether they slowed or failed any operation on the node's
-        files.
+        The returned ``Evidence`` says whether any file operation was slowed or failed meanwhile.
         """
         if condition not in self._conditions:
             return Evidence()
@@ -211,7 +210,7 @@ class NodeProcess:
         return Evidence(f"slowed or failed {hindered:,} file operations", hindered > 0)
 
     async def heal_clock(self) -> None:
-        """Lift all conditions: the clock continues from the time it shows, at the right rate."""
+        """Lift all clock conditions: the clock runs on from its current time at normal speed."""
         self._conditions = [c for c in self._conditions if not isinstance(c, CLOCK_CONDITIONS)]
         await self._suffer(HealClock())
 
@@ -231,7 +230,7 @@ class NodeProcess:
         return off
 
     async def lose_power(self, *, torn: bool) -> None:
-        """Kill the node and lose what it has not synced; return when it is dead and reaped."""
+        """Kill the node and drop its unsynced writes; return when it is dead and reaped."""
         if self.running:
             self._is_to_end = True
             await self._suffer(LosePower(torn))
@@ -250,7 +249,7 @@ class NodeProcess:
         return not self.running
 
     async def _suffer(self, command: Command) -> dict[str, Any]:
-        """Send ``command`` to the node if it is running; return its answer, or ``{}`` if it is not.
+        """Send ``command`` to the node and return its answer; return ``{}`` if there is none.
 
         The node may end without answering, because of this command or an earlier fault.
         """
@@ -264,7 +263,7 @@ class NodeProcess:
 
     @property
     def _may_end(self) -> bool:
-        """Return whether the node's end is expected because of the faults injected into it."""
+        """Return whether an exit of the process is expected, because of an injected fault."""
         ending = any(isinstance(one, ReadOnly | FailingSync) for one in self._conditions)
         return ending or self._is_to_end
 

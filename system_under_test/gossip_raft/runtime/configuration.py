@@ -82,11 +82,10 @@ class Configuration:
     """A valid configuration.
 
     Attributes:
-        addresses: The address of each node, as the reader of this file reaches it; port 0 means
-            any.
+        addresses: The address at which this process reaches each node; port 0 means any free port.
         metrics: The addresses at which nodes serve their metrics, for those that do.
         members: The first voters of the cluster; ``None`` if all nodes are.
-        timing, topology: These sections as written in the file.
+        timing, topology: The sections of the same names, as written in the file.
     """
 
     file: Path
@@ -104,7 +103,7 @@ class Configuration:
         return tuple(self.addresses) if self.members is None else self.members
 
     def node_config(self, node: NodeId) -> NodeConfig:
-        """Return the settings of ``node`` for the core.
+        """Return the ``NodeConfig`` with which the protocol logic of ``node`` runs.
 
         Raises:
             ConfigurationError: There is no such node, or the timing makes no sense.
@@ -138,7 +137,7 @@ class Configuration:
         return self.addresses[node]
 
     def encode(self) -> bytes:
-        """Return the contents of a configuration file that is read back as this value."""
+        """Return this configuration as JSON, in the format that ``parse_configuration`` reads."""
         nodes: dict[str, dict[str, object]] = {
             node: {"address": address} for node, address in self.addresses.items()
         }
@@ -289,7 +288,7 @@ class _Object:
         return directory.absolute()
 
     def done(self) -> None:
-        """Fail if the object has a field that nobody has read: it is unknown."""
+        """Raise ``ConfigurationError`` if a field was never read, and so must be unknown."""
         for name in self._unread:
             self.fail(name, "unknown field")
 
@@ -358,7 +357,7 @@ def _require_reachable(file: Path, parts: Mapping[str, str]) -> None:
 
 
 def _check_addresses(file: Path, places: Mapping[str, str], *, has_tls: bool) -> None:
-    """Refuse an address that is used twice, or that would need TLS."""
+    """Refuse an address that is used twice, or that is not on loopback although TLS is off."""
     taken: dict[str, str] = {}
     for place, address in places.items():
         if not is_allowed(address, has_tls=has_tls):

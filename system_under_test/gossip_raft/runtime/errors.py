@@ -8,7 +8,7 @@ from hearsay.system_under_test.processes.errors import LiveError
 
 
 class ConfigurationError(LiveError, ValueError):
-    """A configuration file is wrong: it says which file, which field, and what is wrong there."""
+    """A configuration file is invalid; the message names the file, the field and the problem."""
 
     def __init__(self, file: Path, field: str, problem: str) -> None:
         super().__init__(f"{file}: {field}: {problem}" if field else f"{file}: {problem}")
@@ -17,7 +17,7 @@ class ConfigurationError(LiveError, ValueError):
 
 
 class CodecError(LiveError, ValueError):
-    """A message cannot be decoded, which is its sender's fault, or encoded, which is ours."""
+    """A received message cannot be decoded, or an outgoing message cannot be encoded."""
 
 
 class StorageError(LiveError):
@@ -25,7 +25,7 @@ class StorageError(LiveError):
 
 
 class NoSpace(StorageError):
-    """The disk has no room for what was to be written; nothing of it was synced."""
+    """A write failed because the disk is full; none of its data was synced."""
 
 
 class DataDirectoryInUse(StorageError):

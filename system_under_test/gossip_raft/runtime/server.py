@@ -1,4 +1,4 @@
-"""One live node from start to exit code: the pure node, its host, and the ports it runs on."""
+"""Run one live node: connect its protocol logic to a real clock, network and disk."""
 
 from __future__ import annotations
 
@@ -44,19 +44,18 @@ if TYPE_CHECKING:
 HAND_OVER_MAX_S: Final = 3.0
 """The seconds that a stopping node may take to hand over leadership and finish its work.
 
-It is less than the time after which ``ChildProcess.terminate`` kills it.
+It is shorter than the timeout after which ``ChildProcess.terminate`` kills the process.
 """
 
 log = logging.getLogger(__name__)
 
 
 class NodeServer:
-    """Runs ``node`` on ``directory`` until it is asked to stop or breaks down.
+    """Runs one node with its data in ``directory``, until it is asked to stop or hits an error.
 
-    ``mutant`` makes it a wrong variant from the bug zoo. ``rebuild`` allows the directory to be
-    empty or damaged: then the node starts empty, and fetches its data from the others. ``faults``
-    holds the faults of the node's clock, files and ports; the trace is still written with the right
-    time.
+    ``mutant`` gives the node a deliberate bug. If ``rebuild`` is set and the directory is empty or
+    damaged, the node starts empty and fetches its data from the others. ``faults`` supplies a
+    faulty clock, faulty files and crash points; the trace always uses the true time.
     """
 
     def __init__(
@@ -132,7 +131,7 @@ class NodeServer:
     def _observed(
         self, configuration: Configuration, storage: Storage
     ) -> tuple[Network, Storage, Recorder]:
-        """Return the ports for the host: wrapped if this node serves metrics, else as they are."""
+        """Return the host's network, storage and recorder, with metering if metrics are served."""
         self._observation: Observation | None = None
         recorder: Recorder = LoggedRecorder(self._recorder)
         if self._node not in configuration.metrics:
@@ -186,7 +185,7 @@ class NodeServer:
         return port, self._incarnation
 
     def retire(self) -> None:
-        """Hand over leadership, if this node leads, finish what it has begun, and then stop.
+        """Stop the node gracefully: hand over leadership if it leads, and finish its work.
 
         A second call stops immediately.
         """

@@ -1,4 +1,4 @@
-"""A simulated client: it obeys a client session, and tells it what became of its messages."""
+"""A simulated client: it sends the messages of a ``ClientSession``, and feeds the results back."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ class SimulatedClient:
     A connection to a node that is down is refused, and one to a node that goes down breaks. The
     session hears of both, as over gRPC.
 
-    If ``forwarding`` is set, it acts as the gateway does: any node passes its writes on, and the
-    leader acknowledges them directly to the client.
+    If ``forwarding`` is set, the client acts like the gateway: any node forwards its writes to the
+    leader, and the leader acknowledges them directly to the client.
     """
 
     def __init__(
@@ -67,14 +67,14 @@ class SimulatedClient:
         self._open: dict[RequestId, str] = {}
 
     def call(self, request: Request, ended: Callable[[Ending], None]) -> None:
-        """Begin an operation. ``ended`` is called once, with its ending."""
+        """Begin an operation; the callback ``ended`` is called once, with the result."""
         now = self._scheduler.now
         self._ended = ended
         self._deadline = Nanos(now + self._timeouts.operation)
         self._obey(self._session.begin(request, now))
 
     def abandon(self) -> None:
-        """Forget the operation under way: nobody waits for its ending any more."""
+        """Forget the current operation, so that its ``ended`` callback is never called."""
         self._ended = None
         self._timer.cancel()
         self._open.clear()
@@ -87,7 +87,7 @@ class SimulatedClient:
         self._obey(self._session.receive(message, self._scheduler.now))
 
     def _acknowledged(self, message: Message, told: AckEntries) -> None:
-        """Handle an answer that names the write, but not which transmission of it was executed."""
+        """Handle an ``AckEntries``, which identifies the write but not which attempt it answers."""
         if self._writing is None or told.session != self._writing.session:
             return
         answer: Body = told.answer
@@ -97,7 +97,7 @@ class SimulatedClient:
         self._obey(self._session.receive(again, self._scheduler.now))
 
     def undelivered(self, request: RequestId) -> None:
-        """Tell the session that a node was down, so the transmission certainly had no effect."""
+        """Tell the session that ``request`` never reached a node, so it certainly had no effect."""
         self._open.pop(request, None)
         self._obey(self._session.undelivered(request, self._scheduler.now))
 
@@ -116,7 +116,7 @@ class SimulatedClient:
         return tuple(request for request, target in self._open.items() if target == node)
 
     def unknown(self, requests: tuple[RequestId, ...]) -> None:
-        """Tell the session that nobody will ever know what became of ``requests``."""
+        """Tell the session that ``requests`` will get no answer, and may have been executed."""
         for request in requests:
             if self._open.pop(request, None) is not None:
                 self._obey(self._session.unknown_fate(request, self._scheduler.now))

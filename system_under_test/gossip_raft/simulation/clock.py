@@ -1,4 +1,4 @@
-"""The monotonic clock of one simulated machine, with everything that can be wrong with it."""
+"""The monotonic clock of one simulated machine, with its offset, drift and injected faults."""
 
 from __future__ import annotations
 

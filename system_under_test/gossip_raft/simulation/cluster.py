@@ -47,15 +47,15 @@ from hearsay.system_under_test.names import MS, Nanos, NodeId
 
 READMISSION_MAX_NS: Final = 15_000 * MS
 FINISH_MAX_NS: Final = 3_000 * MS
-"""The time, in nanoseconds, that a node that is asked to end may take to finish its work."""
+"""The nanoseconds that ``terminate`` gives a node to finish its work."""
 LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
-"""The probability that a node crashes right after a start is ``rare`` times this factor.
+"""A node crashes right after a start with probability ``WorldOptions.rare`` times this factor.
 
 The factor makes up for starts being much less frequent than messages.
 """
 Trace = list[tuple[Nanos, TraceEvent]]
-"""The events of one node over all its lives, in its own order, with the world's time."""
+"""The trace of one node across restarts: (true virtual time, event) pairs in recorded order."""
 STREAM = Callable[[str], random.Random]
 """A function that returns an independent random stream for each name."""
 
@@ -99,9 +99,10 @@ class WorldOptions:
 
 
 class SimulatedCluster:
-    """A cluster that supports every fault in ``control``. Its coroutines never suspend.
+    """A cluster in virtual time, with every fault capability of ``system_under_test.control``.
 
-    ``on_death`` is called with (node, status, last lines) for each node that ends unexpectedly.
+    Its coroutines never suspend. ``on_death`` is called with (node, status, last log lines) for
+    each node that ends unexpectedly.
     """
 
     def __init__(
@@ -162,7 +163,7 @@ class SimulatedCluster:
         timeouts: SessionTimeouts,
         policy: ClientPolicy = CAREFUL,
     ) -> SimulatedClient:
-        """Create a client, which gets answers until ``close_client``."""
+        """Create a client that first tries node number ``contact``; ``close_client`` ends it."""
         session = ClientSession(name, self.nodes, self.nodes[contact], timeouts, policy)
         client = SimulatedClient(
             session,
@@ -371,7 +372,7 @@ class SimulatedCluster:
         return Evidence("deleted all data on the disk", effect=True)
 
     def _obstacle(self, node: NodeId, *, stays: bool) -> str | None:
-        """Return why it is unsafe to wipe ``node`` (if ``stays``) or to remove it, or ``None``."""
+        """Return why it is unsafe to wipe ``node`` (``stays``) or remove it; ``None`` if safe."""
         running = [life.host.node.status for life in self.lives.values() if life.alive]
         sound = [one for one in self.nodes if self._is_sound(one)]
         return obstacle_to_loss(node, [one.membership for one in running], sound, stays=stays)
@@ -434,7 +435,7 @@ class SimulatedCluster:
             self.on_death(node, f"{what}: {error}", ())
 
     def _down(self, node: NodeId) -> None:
-        """Handle the end of a process: what it was writing may survive, its connections do not."""
+        """Handle a node's exit: settle its unfinished write, and break its client connections."""
         self.disks[node].process_killed()
         late = self.network.late_ns(Link(node, CLIENTS))
         if late:
@@ -445,7 +446,7 @@ class SimulatedCluster:
             self._break_connections(node, self._clients)
 
     def _break_connections(self, node: NodeId, clients: Iterable[str]) -> int:
-        """Break connections of ``clients`` to ``node``; return how many clients were waiting."""
+        """Break the connections of ``clients`` to ``node``; return how many awaited an answer."""
         # Clients that hear of it may be closed, which changes ``_clients``: look them all up first.
         there = [self._clients[name] for name in clients if name in self._clients]
         return sum(client.connection_broke(node) for client in there)

@@ -44,14 +44,14 @@ _SAID: Final = (
 def evidence_of(
     condition: Condition, before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[str]]
 ) -> Evidence:
-    """Return what happened on links while ``condition`` was active, and if it had an effect."""
+    """Describe the effect of ``condition``, from the link counters ``before`` and ``after`` it."""
     did = [after[link] - before[link] for link in after]
     met = any(since[name] for since in did for name in _proofs(condition))
     return Evidence(summary(before, after), effect=True) if met else UNMET
 
 
 def summary(before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[str]]) -> str:
-    """Describe what happened between two counts: "dropped 812 messages on 4 links"."""
+    """Describe how the link counters changed, such as "dropped 812 messages on 4 links"."""
     did: Counter[str] = Counter()
     met: Counter[str] = Counter()
     for link, counts in after.items():

@@ -1,4 +1,4 @@
-"""One life of a simulated node, from its start to its crash, with the ports of its host."""
+"""One life of a simulated node: its process from a start to the next crash or stop."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ from hearsay.system_under_test.names import Nanos
 class Life:
     """One life of a simulated node, from its start until it crashes or stops.
 
-    The life is the clock, network, storage and recorder of the node's ``Host``.
+    This object serves as the clock, network, storage and recorder of the node's ``Host``.
 
     1. Once it is no longer ``alive``, nothing it does has any effect, and nothing reaches it.
-    2. While it is paused everything that arrives waits. When it resumes all of that is delivered
-       together, in random order: a real process may read its connections and timers in any order,
+    2. While it is paused, incoming messages, timers and finished writes are queued. On resuming
+       they are all delivered in random order, since a real process may handle them in any order,
        too.
-    3. It may be set to end between two effects, as a real process may.
+    3. ``crash_at`` can make it crash between two effects, as a real process may.
     """
 
     def __init__(
@@ -51,9 +51,9 @@ class Life:
     ) -> None:
         """Prepare a life, which begins with ``start``.
 
-        ``trace`` gets what the node records, with the world's time. ``on_end`` is called if the
-        life ends by itself: with an error of the node, or with ``None`` after a crash set by
-        ``crash_at``.
+        The node's events are appended to ``trace``, with the true virtual time. ``on_end`` is
+        called if the life ends by itself: with the error that the node raised, or with ``None``
+        after a crash set by ``crash_at``.
         """
         self._scheduler = scheduler
         self.now: Final = clock.now
@@ -127,7 +127,7 @@ class Life:
         self._wake.clock_changed()
 
     def _do(self, act: Callable[[], None]) -> None:
-        """Call ``act``; an error that a wrong node raises ends its life, as it would a process."""
+        """Call ``act``; if it raises, end this life, as an uncaught error would end a process."""
         try:
             act()
         except Exception as error:  # noqa: BLE001  Whatever the error is, the world goes on.
@@ -138,7 +138,7 @@ class Life:
         self._on_end(error)
 
     def _survives(self, moment: Moment) -> bool:
-        """Count one effect; return whether the life goes on, so that the effect may happen."""
+        """Count one effect toward ``crash_at``, and crash if due; return whether still alive."""
         if self._crash_before is not None:
             awaited, count = self._crash_before
             if awaited is moment or awaited is Moment.ANY:

@@ -1,4 +1,4 @@
-"""The simulated network, which hands messages over as objects, late or never."""
+"""The simulated network: it passes messages as Python objects, and may delay or drop them."""
 
 from __future__ import annotations
 
@@ -52,8 +52,8 @@ HELD_UP_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
 """The limits of rare events (see ``WorldOptions.rare``).
 
-A message that such an event hits is delayed by up to ``HELD_UP_MAX_NS``, with probability
-``HELD_UP``. Otherwise its link drops all messages for up to ``BURST_MAX_NS``.
+With probability ``HELD_UP``, a rare event delays one message by up to ``HELD_UP_MAX_NS``. Otherwise
+it makes the message's link drop everything for up to ``BURST_MAX_NS``.
 """
 QUEUE_MAX_NS: Final = 2_000 * MS
 """A message that would wait longer than this to pass a throttled link is lost."""
@@ -65,10 +65,11 @@ class NetworkOptions:
 
     Attributes:
         latency_min_ns, latency_max_ns: The range from which every link draws its own base latency.
-        jitter: A message takes the base latency plus up to this multiple of it; small additions are
-            likelier.
+        jitter: The largest random extra delay of a message, as a multiple of the base latency;
+            small delays are likelier.
         weather: The probabilities of loss, duplication and delay on all links between nodes.
-        priorities: Further delays of messages between nodes, by priority.
+        priorities: Settings for extra delays between nodes by random priority (see ``priorities``),
+            or ``None``.
         entries_bytes_max: A message whose entries exceed this size never arrives, as with every
             transport that limits messages; ``None`` means no limit.
     """
@@ -105,8 +106,8 @@ class _Flap:
 class SimulatedNetwork:
     """The network that carries messages between nodes, and between clients and nodes.
 
-    1. A cut is silent. It also affects messages under way, and nothing that a cut held back is ever
-       delivered.
+    1. A cut is silent: the sender gets no error. It also drops messages in flight that arrive while
+       it lasts, and a dropped message is never delivered later.
     2. Messages may overtake each other.
     """
 
@@ -154,7 +155,7 @@ class SimulatedNetwork:
         self._imposed: list[_Imposed] = []
         self._healed = self._counted(self._links)
         self._unanswered: set[tuple[str, str, RequestId]] = set()
-        """Source, target and number of the requests whose replies are to be dropped."""
+        """The requests whose replies are to be dropped, as (source, target, request number)."""
         if options.priorities is not None:
             self._prioritize(names, rng, options.priorities)
 
@@ -193,7 +194,7 @@ class SimulatedNetwork:
         scheduler.at(scheduler.now + latency, route.arrive, message)
 
     def _send_badly(self, route: Route, message: Message) -> None:
-        """Send ``message`` over a link on which something is wrong."""
+        """Send ``message`` over a link that is cut, slow, lossy or otherwise faulty."""
         draw, weather = self._random, route.weather
         if route.cut or draw() < weather.loss:
             route.did["dropped"] += 1
@@ -227,7 +228,7 @@ class SimulatedNetwork:
     def _send_impaired(
         self, route: Route, impairment: Impairment, message: Message, copies: int
     ) -> None:
-        """Delay, refuse, drop or meddle with ``message``, as the conditions on its link say."""
+        """Delay, refuse, drop, repeat or reorder ``message``, as ``impairment`` says."""
         now = self._scheduler.now
         later = sum(drawn_latency(slow, self._random) for slow in impairment.slow)
         if impairment.slow and not route.extra:  # Otherwise it is counted when it is transmitted.
@@ -291,7 +292,7 @@ class SimulatedNetwork:
         return self._routes[asker][reply.source]
 
     def _send_strangely(self, route: Route, message: Message) -> None:
-        """Hold ``message`` up for seconds, or begin a burst of losses on its link with it."""
+        """Simulate a rare event: delay ``message`` by seconds, or start a burst of losses."""
         draw = self._random()
         if draw < HELD_UP:
             latency = route.base + int(draw / HELD_UP * HELD_UP_MAX_NS)
@@ -311,7 +312,7 @@ class SimulatedNetwork:
     def impose(
         self, links: Collection[Link], condition: Condition, clients: Collection[str] = ()
     ) -> None:
-        """Impose ``condition`` on ``links``. All of ``clients`` are connected to every node."""
+        """Impose ``condition`` on ``links``; ``clients`` names the currently connected clients."""
         self._imposed.append(_Imposed(frozenset(links), condition, self._counted(links)))
         if isinstance(condition, Flapping):
             self._flaps.append(flap := _Flap(links, condition))
@@ -323,7 +324,7 @@ class SimulatedNetwork:
         self._watch(links)
 
     def broke(self, link: Link, connections: int) -> None:
-        """Note how many connections ended when a condition was imposed on ``link``."""
+        """Add ``connections`` to the count of broken connections of ``link``."""
         if connections:
             self._routes[link.source][link.target].did["broken"] += connections
 

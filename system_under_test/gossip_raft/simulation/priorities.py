@@ -1,4 +1,4 @@
-"""Random priorities of messages, after the priorities of threads in PCT.
+"""Delay messages by random priorities, modeled on the thread priorities of PCT.
 
 Probabilistic concurrency testing (Burckhardt, Kothari, Musuvathi & Nagarakatte, ASPLOS 2010) always
 runs the thread with the highest priority that can run. Priorities are random, and at d - 1 random
@@ -6,9 +6,9 @@ points the running thread's priority falls below all others. A bug that needs on
 constraints is then found with a known minimum probability. Ozkan et al. (OOPSLA 2018) do this to
 chains of messages.
 
-Here nothing may wait forever, since nodes watch clocks. Instead, the lower a message's priority,
-the longer it is delayed. So the guarantee does not carry over, but the bias does: a few senders are
-slow for a long time, whatever the others do meanwhile, and which ones are slow changes a few times.
+Here no message may wait forever, because nodes have timeouts. Instead, the lower a message's
+priority, the longer it is delayed. That loses PCT's guarantee but keeps its bias: a few senders are
+slow for a long time, and the set of slow senders changes a few times during a run.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Final, Protocol
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 STEEPNESS: Final = 4
-"""The exponent of the delay by rank: only the slowest sixth gets more than half of the maximum."""
+"""Delay grows with rank to this power, so only the slowest sixth gets over half the maximum."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,7 +31,7 @@ class PriorityOptions:
     Attributes:
         by_node: True if each node has one priority for all its messages; otherwise each link has
             its own.
-        changes: The number of times that a random priority falls below all others.
+        changes: The number of times that a random node or link drops to the lowest priority.
         delay_max_ns: The delay that the lowest priority adds to each message.
         until_ns: The time at which all delays end.
     """
@@ -49,7 +49,7 @@ class Delayed(Protocol):
 
 
 class Priorities:
-    """Delays links by random priorities that change over time: the lower, the slower.
+    """Gives links random priorities that change over time, and delays low-priority links most.
 
     ``ranked`` lists the groups of links that share a priority.
     """

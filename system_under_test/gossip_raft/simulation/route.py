@@ -62,7 +62,7 @@ METHODS: Final[dict[type, str]] = {
     TransferLeadership: "AdministerRPC",
     AckEntries: "AckEntriesRPC",
 }
-"""The names of requests on the wire. Every other message is a reply."""
+"""The RPC method of each request type. Every message type not listed here is a reply."""
 
 _ENVELOPE_BYTES: Final = 60
 _RECORD_BYTES: Final = 50
@@ -70,7 +70,7 @@ _ENTRY_BYTES: Final = 70
 
 
 def wire_bytes(message: Message) -> int:
-    """Estimate how many bytes a live node would send."""
+    """Estimate the size of ``message`` in bytes, as a live node would send it."""
     body = message.body
     size = _ENVELOPE_BYTES + _RECORD_BYTES * len(message.gossip)
     match body:
@@ -109,18 +109,20 @@ FAIR: Final = MessageOdds()
 
 
 class Impairment:
-    """The conditions on a route other than cuts, weather and the first uniform ``Slow``.
+    """The combined effect of a route's conditions, except for those that ``Route`` holds itself.
+
+    ``Route`` holds cuts, weather and the first uniform ``Slow``.
 
     Attributes:
         slow: Further delays, each of which is drawn again for every message.
         bytes_per_s, free_at: The bandwidth (0 if unlimited), and the time at which the link will
             have sent everything queued.
         refuses: True if all requests are refused.
-        connections_max, admitted: The number of senders that may be connected, and those that are.
+        connections_max, admitted: The limit on connected senders, and the senders connected now.
         deserted: The senders whose requests are lost, as their connections are half-open.
         slow_close_ns: The extra time until a peer learns that a connection was closed.
         meddled: The conditions that hit single calls.
-        waiting: Requests that wait to be overtaken.
+        waiting: Requests that are held back until a later request overtakes them.
     """
 
     __slots__ = (
@@ -149,7 +151,7 @@ class Impairment:
         self.waiting: list[Message] = []
 
     def admits(self, source: str) -> bool:
-        """Return whether the link accepts a request of ``source``; if so, count its connection."""
+        """Return whether the link accepts a request from ``source``, which is then connected."""
         if self.refuses:
             return False
         if self.connections_max is not None and source not in self.admitted:
@@ -160,10 +162,10 @@ class Impairment:
 
 
 class Route:
-    """One directed link, as it is now.
+    """The current state of one directed link: its latency, conditions and counters.
 
-    ``is_plain`` means that nothing is wrong: a message just takes its time. ``is_watched`` means
-    that some replies on this link may have to be dropped.
+    ``is_plain`` means that no fault applies, so a message only has its normal latency.
+    ``is_watched`` means that some replies on this link may have to be dropped.
     """
 
     __slots__ = (
@@ -210,7 +212,7 @@ class Route:
         self._set(connected)
 
     def lift(self, condition: Condition) -> list[Message]:
-        """Remove one occurrence of ``condition``. Return the held-back requests this releases."""
+        """Remove one occurrence of ``condition``; return the held-back requests to send now."""
         if condition not in self.conditions:
             return []
         self.conditions.remove(condition)
@@ -234,7 +236,7 @@ class Route:
         self.bursting = False
 
     def _set(self, connected: Iterable[str]) -> None:
-        """Derive from the conditions what this link does to messages."""
+        """Compute the link's cut, delay, weather and impairment from ``self.conditions``."""
         before = self.impairment
         self.cut = self.bursting
         self.extra = self.extra_jitter = 0
@@ -290,8 +292,8 @@ def _add(
 ) -> None:
     """Add ``condition`` to ``impairment``.
 
-    Connections carry over from ``before``, the previous impairment; if that has none, ``connected``
-    is used.
+    The admitted and half-open senders are carried over from ``before``, the route's previous
+    impairment. If it has none, they are taken from ``connected``, the senders connected now.
     """
     match condition:
         case Refusing():
@@ -321,7 +323,7 @@ def _add(
 
 
 def _together(imposed: list[Weather], own: MessageOdds) -> MessageOdds:
-    """Return the weather that results from all of ``imposed``, which replace the link's own."""
+    """Return the combined odds of all ``imposed`` weathers, or ``own`` if there are none."""
     if not imposed:
         return own
     if len(imposed) == 1:  # Taken as it is, without rounding.

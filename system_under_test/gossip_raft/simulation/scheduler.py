@@ -27,7 +27,7 @@ class Goal:
 
 
 class Scheduler:
-    """The planned events of a world. ``now`` is the time of the world."""
+    """The event queue of a simulation; ``now`` is the true virtual time in nanoseconds."""
 
     __slots__ = ("_heap", "_planned", "now")
 
@@ -42,13 +42,13 @@ class Scheduler:
         return self._planned - len(self._heap)
 
     def at(self, time: int, act: Act, argument: Any = None) -> None:
-        """Call ``act(argument)`` at ``time``, which must not be past."""
+        """Arrange for ``act(argument)`` to be called at ``time``, which must not be in the past."""
         assert time >= self.now, f"{time} is past, it is {self.now}"
         self._planned += 1
         heappush(self._heap, (time, self._planned, act, argument))
 
     def run(self, goal: Goal, until: int = FOREVER) -> None:
-        """Run all events that are due up to ``until``, but none after the ``goal`` is reached.
+        """Run events in order until ``goal`` is reached or no more are due by the time ``until``.
 
         An event may call this, too: the nested call runs further events before that event returns.
         """
@@ -67,7 +67,7 @@ class Scheduler:
 
 
 class Timer:
-    """One wake-up, which may be moved or canceled. Moving it to a later time is cheap."""
+    """A one-shot timer that can be moved or canceled. Moving it to a later time is cheap."""
 
     __slots__ = ("_act", "_due", "_planned_at", "_scheduler")
 
@@ -79,7 +79,7 @@ class Timer:
         self._planned_at: int = FOREVER
 
     def set(self, time: int) -> None:
-        """Wake at ``time``, and not at the time that was set before."""
+        """Set the timer to fire at ``time``, replacing any earlier setting."""
         self._due = time
         if time < self._planned_at:
             self._planned_at = time

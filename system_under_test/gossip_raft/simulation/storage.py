@@ -1,4 +1,4 @@
-"""The disk of one simulated machine, which outlives the processes of its node."""
+"""The disk of one simulated machine; its content survives restarts of the node."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ from hearsay.system_under_test.names import MS, NodeId
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""
 REBUILT: Final = 1_000_000
-"""The amount added to the incarnation after a lost disk; no node restarts that many times."""
+"""Each rebuild of a lost disk starts at the next multiple of this as its incarnation.
+
+No node restarts this many times, so the new incarnation exceeds all earlier ones.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,10 +45,11 @@ class DiskOptions:
     """The behavior of simulated disks.
 
     Attributes:
-        sync_min_ns, sync_max_ns: The time that a write and its sync take.
+        sync_min_ns, sync_max_ns: The shortest and longest time that a write and its sync take.
         survives: The probability that a write under way survives a kill as a whole, in the page
             cache.
-        torn: The probability that only a part of it survives; otherwise it is lost without a trace.
+        torn: The probability that such a write survives only in part. In all other cases it is
+            lost.
         hiccup, hiccup_max_ns: The probability that a sync takes longer, and by how much at most.
     """
 
@@ -62,9 +66,9 @@ class SimulatedDisk:
 
     1. A write is durable when its sync completes, and not before.
     2. ``core.log.durable_log`` decides what a node finds when it starts, as for a live node.
-    3. A write or sync that fails raises ``SyncFailed`` immediately, and nobody can know what
-       reached the disk: the whole write, or a hole. A hole looks like a torn tail until something
-       is written after it.
+    3. A write or sync that fails raises ``SyncFailed`` immediately. A failed sync leaves either the
+       whole record or a damaged one. The damaged record looks like an unfinished last write (a
+       *torn tail*) until another record follows it.
     """
 
     def __init__(
@@ -87,7 +91,7 @@ class SimulatedDisk:
         self._is_torn = False
         self._is_lost = False
         self._conditions: list[tuple[DiskCondition, int]] = []
-        """The imposed conditions, each with the count of slowed or failed writes at its start."""
+        """The active conditions, each with the value of ``_hindered`` when it was imposed."""
         self._hindered = 0
         self._slow_ns = 0
         self._is_read_only = False
@@ -97,10 +101,10 @@ class SimulatedDisk:
     # --- the storage port, wrapped by Life -------------------------------------------------
 
     def open(self) -> str:
-        """Prepare the disk for a new life, and return what was wrong with it, or "".
+        """Prepare the disk for a start of the node; return a description of any damage, or "".
 
-        A torn tail is cut off. After any other damage the disk starts over, in the state for
-        recovery from a lost disk.
+        An unfinished last record is cut off. After any other damage the disk is reset to the state
+        from which a node recovers a lost disk.
         """
         assert self._writing is None, "the previous life has not ended"
         problem = "the last record was incomplete" if self._is_torn else ""
@@ -124,7 +128,7 @@ class SimulatedDisk:
         """Write ``persist``, and call ``durable`` when its sync is done.
 
         Raises:
-            SyncFailed: See law 3.
+            SyncFailed: The disk is read-only, or its sync fails (law 3 of this class).
         """
         assert self._writing is None, "the host persists one thing at a time"
         if self._is_read_only or self._fails_next_sync:
@@ -167,7 +171,7 @@ class SimulatedDisk:
         raise SyncFailed("fdatasync failed")
 
     def _keep(self, persist: Persist) -> None:
-        """Add ``persist`` to what is durable. A snapshot or a new base rewrites the whole log."""
+        """Make ``persist`` durable; a snapshot or a compaction rewrites all records."""
         log = self._log
         if persist.truncate_from is not None:
             del log[persist.truncate_from - self._base.index - 1 :]
@@ -196,7 +200,7 @@ class SimulatedDisk:
     def power_lost(self, *, torn: bool = False) -> None:
         """Simulate a power loss: the write under way is lost.
 
-        A part of that write may be on disk afterwards, and surely is if ``torn``.
+        The write may leave an incomplete record on disk, and always does if ``torn`` is set.
         """
         if torn and self._writing is not None:
             self._is_torn = True
@@ -227,8 +231,8 @@ class SimulatedDisk:
     def flip_bit(self) -> Evidence:
         """Damage a durable record or the snapshot; return which was hit.
 
-        The very last record is spared. Its loss cannot be told from a torn tail
-        (``core.log.durable_log``, law 3), so no node can know that it has forgotten something.
+        The last record is never hit. Damage there looks like an unfinished write (law 3 of
+        ``core.log.durable_log``), so the node could not notice that it has lost data.
         """
         parts = len(self._records) - 1 + (self._snapshot is not None)
         if parts <= 0:
@@ -270,7 +274,7 @@ class SimulatedDisk:
         return 0
 
     def repair(self) -> None:
-        """Remove all conditions. Damage is permanent."""
+        """Remove all conditions; damaged or lost data stays that way."""
         self._conditions.clear()
         self._fails_next_sync = False
         self._settle()

@@ -1,7 +1,8 @@
 """Hypothesis strategies for simulated worlds.
 
-Small limits are as likely as large ones, because only small ones take effect often. Everything
-shrinks to a calm world. Needs Hypothesis, a development dependency.
+Small values for the nodes' limits are as likely as large ones, because a short run reaches only
+small limits. Examples shrink toward a world without faults. This module needs Hypothesis, a
+development dependency.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from hearsay.system_under_test.names import MS
 
 
 def node_settings() -> st.SearchStrategy[Mapping[str, int | str | None]]:
-    """Generate fields of ``NodeConfig`` that fit each other."""
+    """Generate consistent settings for ``NodeConfig``, as a mapping from field name to value."""
     return _timeouts().flatmap(
         lambda timeouts: st.fixed_dictionaries(
             {name: st.just(value) for name, value in timeouts.items()},

@@ -40,7 +40,7 @@ class Files:
         os.link(source, target)
 
     def sync_directory(self, path: Path) -> None:
-        """Make the names in ``path`` survive a power loss."""
+        """Make the entries of the directory ``path`` survive a power loss."""
         descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(descriptor)

@@ -23,7 +23,7 @@ _SHAPES: Final[dict[type[TraceEvent], tuple[str, tuple[str, ...]]]] = {
     )
     for event in get_args(TraceEvent)
 }
-"""The tag and the field names of each class of events."""
+"""Maps each class of trace event to its JSON tag and its field names."""
 
 
 class TraceRecorder:
@@ -58,11 +58,11 @@ class TraceRecorder:
             raise StorageError(f"{file}: {error.strerror}") from error
 
     def record(self, events: tuple[TraceEvent, ...]) -> None:
-        """Write the events, all with the same time.
+        """Append ``events`` to the trace, all with the same time stamp.
 
         Raises:
-            StorageError: The disk is full or fails; ``on_error`` has been called. The effects that
-                these events announce must not happen.
+            StorageError: The disk is full or fails; ``on_error`` has been called. The node must
+                then not carry out the effects that the events describe.
         """
         at = self._clock.now()
         lines = b"".join(_line(event, at) for event in events)
@@ -102,8 +102,8 @@ def _line(event: TraceEvent, at: int) -> bytes:
 def _cut_unfinished_line(file: int) -> None:
     """Cut off everything after the last newline.
 
-    A node that was killed while it wrote leaves half a line, whose effect never became visible.
-    Without this cut, the next line would be appended to that half.
+    A node that is killed during a write can leave half a line, and has not acted on that event yet.
+    Without this cut, the next line would be appended to the half line.
     """
     end = os.fstat(file).st_size
     block = 65536

@@ -51,7 +51,7 @@ def encode_snapshot(owner: Owner, snapshot: Snapshot) -> bytes:
 
 
 def name_of(snapshot: Snapshot, data: bytes) -> SnapshotName:
-    """Return how the log refers to ``snapshot``, whose file contains ``data``."""
+    """Return the log's reference to ``snapshot``: its index, and the checksum of file ``data``."""
     return SnapshotName(snapshot.position.index, zlib.crc32(data))
 
 

@@ -53,12 +53,14 @@ from hearsay.system_under_test.names import Nanos
 
 QUICK_SYNC_MAX: Final = Nanos(1_000_000)
 CROWDED_MAX: Final = Nanos(1_000_000)
-"""A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
+"""The thresholds that decide whether a write runs in the event loop or in a thread.
+
+A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
 handing it to a thread would take longer. But if the last write ended less than ``CROWDED_MAX`` ago,
-a thread does it, so that the event loop can gather the next writes meanwhile.
+it runs in a thread, so that the event loop can batch the next writes meanwhile.
 """
 BALLAST_BYTES: Final = 4 * 1024 * 1024
-"""Size of a file that is deleted when the disk is full, to make room for term and vote."""
+"""The size of the ballast: a file deleted when the disk is full, to make room for term and vote."""
 RETRY_S: Final = 0.5
 _IS_FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 _APPEND: Final = os.O_RDWR | os.O_CREAT | os.O_APPEND
@@ -105,17 +107,17 @@ class DataDirectory:
 class FileStorage:
     """Implements the port ``Storage`` on files in ``directory``.
 
-    1. One ``persist`` is one contiguous write and one fdatasync. It runs in a thread, unless it
-       will be quick and writes come one by one. A ``persist`` with a snapshot writes two new files,
-       the snapshot and a new log, and renames each into place once it is on disk.
-    2. ``durable`` is called on the event loop when all is on disk, perhaps before ``persist``
-       returns.
+    1. One ``persist`` is one contiguous write and one fdatasync. It runs in a thread, unless syncs
+       are fast and writes are infrequent. A ``persist`` with a snapshot writes two new files, the
+       snapshot and a new log, and renames each into place once it is on disk.
+    2. The callback ``durable`` is called on the event loop once the write is on disk, possibly
+       before ``persist`` returns.
     3. After a failed write or sync nothing is written any more, and ``on_error`` is called once, on
        the event loop. Nobody can know what a failed sync left on disk, and a second sync may
        wrongly report success (Rebello et al., ATC 2020).
-    4. Only a write that finds no room is undone and repeated, because nothing of it was synced.
-       ``on_full`` is called on the event loop when the disk becomes full and when it no longer is.
-       Meanwhile, the few remaining writes use the space freed by deleting the ballast file.
+    4. Only a write that fails because the disk is full is undone and retried, as none of it was
+       synced. ``on_full`` is called on the event loop when the disk becomes full and when it has
+       room again. Meanwhile, writes use the space freed by deleting a reserve file, the *ballast*.
     5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for recovery from
        a lost disk (PROTOCOL rule 12). The damaged log is kept beside the new one. A sound directory
        is used as it is.
@@ -153,12 +155,12 @@ class FileStorage:
         self._writing = False
         self._broken = False
         self.torn_bytes = 0
-        """The number of bytes of a torn tail that ``load`` cut off."""
+        """The size in bytes of the unfinished last record that ``load`` cut off, or 0."""
         self.damage: CorruptLog | None = None
         """The reason why ``load`` discarded the data that it found, or ``None``."""
 
     def load(self) -> DurableState:
-        """Open the log, cut off a torn tail, and return the durable state.
+        """Open the log, cut off an unfinished last record, and return the durable state.
 
         Raises:
             CorruptLog: Durable records are damaged, or a file is missing.
@@ -205,7 +207,7 @@ class FileStorage:
         return is_small and self._sync_ns < QUICK_SYNC_MAX and not crowded
 
     def give_up_ballast(self) -> bool:
-        """Delete the ballast, a file that reserves disk space; return whether that made room.
+        """Delete the ballast file to free its disk space; return whether it was deleted.
 
         Other writers, such as the trace recorder, call this when they find the disk full.
         """
@@ -219,7 +221,7 @@ class FileStorage:
         return True
 
     def close(self) -> None:
-        """Finish the write under way, but never call its ``durable``; then close all files."""
+        """Wait for the current write without calling its ``durable`` callback; close all files."""
         self._broken = True
         if self._timer is not None:
             self._timer.cancel()
@@ -282,7 +284,7 @@ class FileStorage:
             self._files.link(wal, kept)
 
     def _note_identity(self) -> None:
-        """Write the identity file, by which a later start can tell a lost log from a new node."""
+        """Write the identity file, so that a later start can tell a lost log from a new node."""
         identity = self._directory.identity
         if not identity.exists():
             text = f"{self._owner.cluster} {self._owner.node}\n".encode()
@@ -350,7 +352,7 @@ class FileStorage:
         self._appended.clear()
 
     def _put_in_place(self, path: Path, data: bytes) -> int:
-        """Write a file so that a crash leaves all of it or nothing; return its descriptor."""
+        """Write ``data`` to ``path`` atomically and durably; return the open file descriptor."""
         new = path.with_name(f"{path.name}.tmp")
         file = self._open_new(new)
         try:
@@ -379,7 +381,7 @@ class FileStorage:
                 raise _translated(error) from error
 
     def _take_ballast(self) -> bool:
-        """Reserve space for the ballast. Return whether there is room for it."""
+        """Create the ballast file and reserve its space; return false if the disk is too full."""
         try:
             file = self._files.open(self._directory.ballast, os.O_RDWR | os.O_CREAT)
         except OSError as error:

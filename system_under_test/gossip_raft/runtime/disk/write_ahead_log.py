@@ -56,7 +56,7 @@ HEADER_BYTES: Final = _HEADER.size
 
 
 def owner_record(owner: Owner) -> bytes:
-    """Return the first record of a log."""
+    """Encode the first record of a log, which names the cluster and node that own it."""
     return frame(0, _encode(owner))
 
 
@@ -65,12 +65,12 @@ def encode_owner(owner: Owner) -> wire.Owner:
 
 
 def persist_record(persist: Persist, offset: int) -> bytes:
-    """Encode ``persist`` as a record at ``offset``, without its snapshot and compaction."""
+    """Encode ``persist`` as the record at file ``offset``, leaving out snapshot and compaction."""
     return frame(offset, _encode(persist))
 
 
 def log_anew(owner: Owner, state: DurableState, snapshot: SnapshotName | None) -> bytes:
-    """Encode a rewritten log that holds ``state``, whose snapshot is in the file ``snapshot``."""
+    """Encode a whole new log that holds ``state``; ``snapshot`` names its snapshot file, if any."""
     data = b""
     for record in anew(owner, state, snapshot):
         data += frame(len(data), _encode(record))
@@ -91,10 +91,11 @@ def recover(data: bytes, file: Path) -> Recovered:
 
 
 def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
-    """Yield the offset and the content of each sound record, up to the first damage.
+    """Yield (offset, record) for each valid record, up to the first damaged one.
 
-    Then yield the offset of the damage with ``None``, and a placeholder for the next sound record,
-    if there is one: damage before a sound record is not a torn tail.
+    At a damaged record, yield (offset, ``None``). If a valid record follows anywhere, also yield
+    its offset with a placeholder, so that the caller can tell corruption from an unfinished last
+    write.
     """
     offset = 0
     while offset < len(data):
@@ -113,7 +114,7 @@ def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
 
 
 def frame(offset: int, record: wire.Record | wire.SnapshotFile) -> bytes:
-    """Return the bytes of ``record`` at ``offset`` of a file: header and payload."""
+    """Encode ``record`` with its header, for writing at file position ``offset``."""
     payload = record.SerializeToString()
     return _HEADER.pack(len(payload), _checksum(offset, payload)) + payload
 
@@ -144,7 +145,7 @@ def _next_valid(data: bytes, start: int) -> int | None:
 
 
 def _encode(record: Record) -> wire.Record:
-    """Encode ``record``, without the snapshot and compaction of a ``Persist``."""
+    """Convert ``record`` to protobuf; the snapshot and compaction of a ``Persist`` are left out."""
     match record:
         case Owner():
             return wire.Record(owner=encode_owner(record))

@@ -1,8 +1,9 @@
 """Commands that inject faults into a running node; only its parent process can send them.
 
-A node that is started with ``--faults`` reads them on its standard input, so no port or file exists
-that anybody else could use. Without ``--faults`` nothing is read. Each line is a
-``NumberedCommand``; the node answers with a ``Done`` on standard output when it has taken effect.
+A node started with ``--faults`` reads the commands from its standard input, so there is no port or
+file that anybody else could use. Without ``--faults`` it reads nothing. Each line is a
+``NumberedCommand``; once the command has taken effect, the node prints a ``Done`` on standard
+output.
 """
 
 from __future__ import annotations
@@ -66,10 +67,10 @@ class NumberedCommand(Struct, frozen=True):
 
 
 class Done(Struct, frozen=True):
-    """The answer to the command with number ``done``.
+    """A node's answer to a command; ``done`` is the number of that command.
 
     Attributes:
-        clock_off_ns: The time by which the clock is ahead now.
+        clock_off_ns: The offset of the node's clock from the true time; positive means ahead.
         hindered: The number of file operations slowed or failed by our faults since the start.
     """
 
@@ -79,7 +80,7 @@ class Done(Struct, frozen=True):
 
 
 class NodeSideFaults:
-    """A clock, files and failpoints that obey the commands from standard input."""
+    """A node's faulty clock, files and crash points, controlled by commands on standard input."""
 
     def __init__(self, conditions: Iterable[MachineCondition]) -> None:
         """Create the clock, files and failpoints; ``conditions`` are active from the start."""

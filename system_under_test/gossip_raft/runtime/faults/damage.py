@@ -18,14 +18,14 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
 
 WAL: Final = "wal.log"
 KEPT: Final = frozenset({"trace.jsonl", "server.log", "lock", FILE_NAME})
-"""Files that are not the node's data: the checkers still need its trace and log."""
+"""The files that ``lose_disk`` keeps: they are not the node's data, and the harness needs them."""
 
 
 def flip_bit(directory: Path, rng: random.Random) -> Evidence:
-    """Flip one random bit of durable data; return which record or snapshot was hit.
+    """Flip one random bit in the log or the snapshot; return which record or snapshot was hit.
 
-    The very last record is spared: its loss looks like a torn tail (``core.log.durable_log``, law
-    3), so no node could notice that it has forgotten something.
+    The last record is never hit. Damage there looks like an unfinished write (law 3 of
+    ``core.log.durable_log``), so the node could not notice that it has lost data.
     """
     log = directory / WAL
     data = log.read_bytes()
@@ -47,7 +47,7 @@ def flip_bit(directory: Path, rng: random.Random) -> Evidence:
 
 
 def lose_disk(directory: Path) -> Evidence:
-    """Delete all data of the node, except for the file that says that it has run."""
+    """Delete all data of the node; keep the identity file, which shows that it has run before."""
     for path in sorted(directory.iterdir()):
         if path.name not in KEPT and path.name != IDENTITY:
             path.unlink()
@@ -55,7 +55,7 @@ def lose_disk(directory: Path) -> Evidence:
 
 
 def tear_log(directory: Path, rng: random.Random) -> Evidence:
-    """Append a part of a record to the log, as an unfinished write leaves it."""
+    """Append an incomplete record to the log, as a crash during a write would."""
     size = rng.randrange(100, 1_000)
     part = rng.randbytes(rng.randrange(1, size))
     with (directory / WAL).open("ab") as log:
@@ -65,7 +65,7 @@ def tear_log(directory: Path, rng: random.Random) -> Evidence:
 
 
 def _records(data: bytes) -> list[tuple[int, int]]:
-    """Return where each sound record begins and ends."""
+    """Return the (start, end) offsets of each record, up to the first invalid one."""
     found = []
     start = 0
     while (payload := payload_at(data, start)) is not None:

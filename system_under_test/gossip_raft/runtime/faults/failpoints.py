@@ -1,4 +1,4 @@
-"""Points between the effects of a node at which its process can be made to crash."""
+"""Crash points: make a node's process die just before a send, or before or after a disk write."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ class FaultyFiles(Files):
        order.
     3. A condition that is imposed or lifted affects every operation that begins afterwards.
 
-    It may be used from two threads concurrently, as storage does.
+    It is thread-safe, because ``FileStorage`` calls it from two threads.
     """
 
     def __init__(self) -> None:
@@ -38,7 +38,7 @@ class FaultyFiles(Files):
         self._room = 0
         """The number of bytes that can still be written while the disk is full."""
         self._synced: dict[int, int] = {}
-        """The number of synced bytes of each open file."""
+        """The number of synced bytes of each open file, by file descriptor."""
 
     def impose(self, condition: DiskCondition) -> None:
         with self._lock:
@@ -55,7 +55,7 @@ class FaultyFiles(Files):
                 self._fails_next_sync &= self._holds(FailingSync)
 
     def lose_power(self, *, torn: bool) -> None:
-        """Drop unsynced data and kill this process; ``torn`` keeps the first half of that data."""
+        """Drop unsynced data and kill this process; if ``torn``, keep the first half of it."""
         with self._lock:  # Never released, so that nothing more is written.
             for file, synced in self._synced.items():
                 size = os.fstat(file).st_size

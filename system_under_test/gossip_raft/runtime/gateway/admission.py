@@ -14,7 +14,7 @@ from hearsay.system_under_test.names import Nanos
 
 REQUESTS_MAX: Final = 1_000
 BYTES_MAX: Final = 64 * 1024 * 1024
-"""The gateway's own limit on the bytes of all request bodies together."""
+"""The limit on the total size of all request bodies in progress, in bytes."""
 BODY_S: Final = 10.0
 SILENCE: Final = Nanos(10_000_000_000)
 
@@ -22,11 +22,11 @@ SILENCE: Final = Nanos(10_000_000_000)
 class RequestLimiter:
     """ASGI middleware that limits the requests and bytes that ``app`` handles at a time.
 
-    1. At most ``requests_max`` requests are under way. When one more comes, the request whose body
-       has been silent longest is dropped to make room. If no body is awaited, the new request is
-       answered with ``refusal(why)`` immediately, and ``app`` never sees it.
-    2. All bodies together hold at most ``bytes_max``, unless a single one is larger: reading beyond
-       that raises ``Overloaded``.
+    1. At most ``requests_max`` requests are in progress. When one more arrives, the request that
+       has waited longest for more of its body is dropped to make room. If no request is waiting for
+       its body, the new one is answered with ``refusal(why)`` at once, and ``app`` never sees it.
+    2. All bodies together hold at most ``bytes_max`` bytes; reading beyond that raises
+       ``Overloaded``. A body may exceed the limit if no other body is being held.
     3. A body must be complete after ``body_s`` seconds. After that, or when another request takes
        its place, reading it raises ``BodyTooSlow``.
     4. A request is under way until its answer is sent, even if its client has gone.
@@ -48,7 +48,7 @@ class RequestLimiter:
         self._requests = 0
         self._bytes = 0
         self._silent: dict[asyncio.Timeout, None] = {}
-        """The timeouts of awaited bodies; the one that has been silent longest comes first."""
+        """The timeouts of the requests that are waiting for body data, longest wait first."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -92,7 +92,7 @@ class RequestLimiter:
             self._silent.pop(patience, None)
 
     def _give_up_one(self) -> bool:
-        """Stop waiting for the body that has been silent longest. Return whether there was one."""
+        """Drop the request that has waited longest for body data; return whether there was one."""
         if not self._silent:
             return False
         patience = next(iter(self._silent))
@@ -102,10 +102,10 @@ class RequestLimiter:
 
 
 async def hang_up_on_silent(connections: Collection[Any]) -> None:
-    """Watch uvicorn's ``connections`` until cancelled, and break those that are silent.
+    """Close the idle ones among uvicorn's ``connections``, again and again until cancelled.
 
-    A connection is silent if for ``SILENCE`` it neither completes the head of a request nor reads
-    its answer. Each of them holds a file descriptor, or an answer in memory.
+    A connection is idle if, for ``SILENCE`` nanoseconds, its client neither completes the headers
+    of a request nor reads its answer. Such connections tie up file descriptors and memory.
     """
     before: set[tuple[Any, Any]] = set()
     while True:

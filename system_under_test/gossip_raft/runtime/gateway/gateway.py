@@ -137,14 +137,14 @@ _NUMBER: Final = re.compile("[0-9]{1,18}")
 
 @dataclass(frozen=True, slots=True)
 class RawObjects:
-    """The ``/put_all`` objects still kept, in log order; ``first`` is how many were dropped."""
+    """The ``/put_all`` objects still in a log, in order; ``first`` counts the compacted ones."""
 
     first: int
     texts: tuple[str, ...]
 
 
 class GatewayService:
-    """The work of the gateway, apart from HTTP.
+    """The gateway's client side: it runs requests against the cluster, independent of HTTP.
 
     Every request under way has a client session of its own, because a session does one operation at
     a time. Sessions are reused, except those that timed out.
@@ -172,7 +172,7 @@ class GatewayService:
         self._server: Server | None = None
         self._looking: asyncio.Task[None] | None = None
         self.acknowledge_to = ""
-        """The address to which nodes report what happened to our requests, once started."""
+        """The address at which nodes send us the outcomes of writes; set by ``start``."""
 
     async def start(self) -> None:
         """Serve AckEntriesRPC on a free port, and begin to follow the cluster's membership.
@@ -206,7 +206,7 @@ class GatewayService:
     async def execute_once(self, key: str, request: Execute) -> Ending:
         """Execute ``request`` at most once among all requests with ``key``, across all gateways.
 
-        The result describes this attempt only; an earlier attempt may have succeeded.
+        The result describes only this attempt: even if it fails, an earlier one may have succeeded.
 
         Raises:
             BadRequest: The key is not valid.
@@ -237,7 +237,7 @@ class GatewayService:
         return statuses
 
     async def log(self) -> RawObjects | None:
-        """Return the raw objects that some node has applied; ``None`` if all nodes are silent."""
+        """Return the ``/put_all`` objects of the first node that answers; ``None`` if none does."""
         for node in self._connections.nodes:
             raw = await self._log_of(node)
             if raw is not None:
@@ -484,7 +484,7 @@ def _ended_badly(ending: Ending) -> Response:
 
 
 def _as_json(raw: str) -> str:
-    """Return ``raw`` if it is JSON, else as a JSON string: other clients may write anything."""
+    """Return ``raw`` if it is valid JSON, else quote it: gRPC clients may write any text."""
     try:
         msgspec.json.decode(raw)
     except (msgspec.DecodeError, RecursionError):

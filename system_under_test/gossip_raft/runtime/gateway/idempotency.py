@@ -27,8 +27,8 @@ class IdempotentRequests:
     """Runs requests that have idempotency keys.
 
     1. Requests with the same key that are under way at the same time share one result.
-    2. A key that is reused with other commands is refused if the gateway can detect that: either it
-       saw the key recently, or the key's first entry is still in the log.
+    2. A key that is reused with different commands is refused if the gateway can detect that: it
+       has seen the key recently, or the log still has the entry of the key's first use.
     """
 
     def __init__(
@@ -36,10 +36,10 @@ class IdempotentRequests:
         run: Callable[[ClientId, Execute], Awaitable[Ending]],
         commands_at: Callable[[Position], Awaitable[tuple[LogCommand, ...] | None]],
     ) -> None:
-        """Use these two functions to reach the cluster.
+        """Store the two callbacks through which requests reach the cluster.
 
-        ``run`` executes a request as the first one of a new client. ``commands_at`` reads the
-        commands of a log entry, ``None`` if it is gone.
+        ``run`` executes a request as the first request of a new client session. ``commands_at``
+        returns the commands of the log entry at a position, or ``None`` if the entry is gone.
         """
         self._run = run
         self._commands_at = commands_at

@@ -1,7 +1,7 @@
 """Refuse HTTP requests that a web page of another site could have made.
 
-A browser sends requests to 127.0.0.1 on behalf of any page that it shows. Neither the gateway nor
-``hearsay serve`` obeys them.
+Any web page can make a browser send requests to 127.0.0.1. Both the gateway and ``hearsay serve``
+refuse such requests.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ HOSTS: Final = frozenset({"127.0.0.1", "localhost"})
 class OwnPagesOnly:
     """ASGI middleware in front of ``app`` that refuses requests from pages of other sites.
 
-    The answer to them is ``refusal(status, reason)``. ``host`` is the name of this server.
+    Refused requests get the response ``refusal(status, reason)``. ``host`` is this server's name.
     """
 
     def __init__(self, app: ASGIApp, refusal: Callable[[int, str], ASGIApp], host: str) -> None:
@@ -37,8 +37,8 @@ def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str]
 
     1. ``Host`` must be one of ``hosts``. Another name that resolves to 127.0.0.1 does not
        count (DNS rebinding).
-    2. ``Origin``, if given, must be this very server.
-    3. A link on another site may lead a person here, but that site may make no other requests.
+    2. ``Origin``, if present, must name the same host and port as ``Host``.
+    3. A cross-site request (``Sec-Fetch-Site``) is allowed only if it follows a link.
     """
     headers = Headers(scope=scope)
     host = headers.get("host", "").lower()

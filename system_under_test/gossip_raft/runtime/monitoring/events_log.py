@@ -1,4 +1,4 @@
-"""Log the trace events that operators need to ``server.log``: role changes and the node's end."""
+"""Copy the trace events that matter to operators (role changes, stops) into ``server.log``."""
 
 from __future__ import annotations
 

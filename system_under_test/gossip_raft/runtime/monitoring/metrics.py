@@ -1,7 +1,7 @@
-"""A node's Prometheus metrics, and wrappers of its ports that measure them.
+"""A node's Prometheus metrics, and wrappers that measure its network, storage and recorder.
 
-The node knows nothing of this: its ports are wrapped, and its status is read when Prometheus asks.
-Without an address for metrics, this module is not even imported.
+The protocol logic knows nothing of metrics: the wrappers count what it does, and its status is read
+when Prometheus scrapes. This module is imported only if the node has a metrics address.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class NodeMetrics:
     """All metrics of one node. Use it on the node's event loop only."""
 
     def __init__(self, peers: Callable[[], Collection[NodeId]], clock: Clock) -> None:
-        """Register the metrics; ``peers`` returns the other members at the time of the call."""
+        """Register the metrics; ``peers`` is a callback that returns the current other members."""
         self.clock: Final = clock
         self._peers = peers
         self._leads = False

@@ -1,8 +1,8 @@
 """Serve ``GET /metrics``, the only page that a node serves over HTTP.
 
-The server of Prometheus' own client accepts connections and does TLS handshakes in a single thread,
-so a caller that connects and says nothing blocks all others. A web framework would take a third of
-a node's startup time.
+It is written by hand because the server in Prometheus' client library does TLS handshakes in a
+single thread, so one silent caller blocks all others. Importing a web framework would take a third
+of a node's startup time.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class MetricsPage:
         self._answering: set[asyncio.Task[None]] = set()
 
     async def listen(self, address: str, context: ssl.SSLContext | None) -> str:
-        """Start to serve; return the address with its real port, as ``address`` may have port 0.
+        """Listen on ``address``, whose port may be 0; return the address with the actual port.
 
         Raises:
             PortInUse: The address cannot be listened on.

@@ -21,7 +21,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class Observation:
-    """Wraps the ports of one node to measure it, and serves the metrics between start and close."""
+    """Wraps a node's network, storage and recorder to measure them, and serves the metrics."""
 
     def __init__(
         self,
@@ -31,8 +31,8 @@ class Observation:
     ) -> None:
         """Prepare the metrics without serving them.
 
-        ``peers`` returns the other members at the time of the call; ``status`` the node's status,
-        or ``None`` once the node has ended.
+        Both callbacks report the current state: ``peers`` returns the other members, and ``status``
+        returns the node's status, or ``None`` once the node has ended.
         """
         self.metrics: Final = NodeMetrics(peers, clock)
         self.address: str | None = None
@@ -49,7 +49,7 @@ class Observation:
         return MeteredRecorder(recorder, self.metrics)
 
     async def start(self, address: str, security: Security | None) -> None:
-        """Serve on ``address``; with ``security``, only to holders of the cluster's certificates.
+        """Serve on ``address``; if ``security`` is given, require a certificate of the cluster.
 
         Raises:
             PortInUse: It cannot be listened on.

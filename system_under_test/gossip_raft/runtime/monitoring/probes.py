@@ -22,8 +22,8 @@ REFLECTION: Final = "grpc.reflection.v1alpha.ServerReflection"
 class Probes(grpc.GenericRpcHandler):
     """The gRPC services for health and reflection.
 
-    Between ``start`` and ``stop`` the server as a whole is SERVING; before, there is no health
-    service. Reflection describes ``service``.
+    Before ``start`` there is no health service. After it the whole server is reported as SERVING,
+    until ``stop``. Reflection describes the gRPC service named ``service``.
     """
 
     def __init__(self, service: str) -> None:
@@ -75,7 +75,7 @@ class Probes(grpc.GenericRpcHandler):
 
 
 class _Handlers:
-    """A stand-in for a server, which collects the handlers that generated code registers."""
+    """A fake gRPC server that only collects the handlers that generated code registers."""
 
     def __init__(self) -> None:
         self._generic: list[grpc.GenericRpcHandler] = []

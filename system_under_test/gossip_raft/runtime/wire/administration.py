@@ -33,7 +33,8 @@ LOOK_AGAIN: Final = Nanos(50_000_000)
 class Administrator:
     """A client for administrators.
 
-    It knows some nodes by ``addresses`` and learns the others from them. Close it after use.
+    It starts with the nodes in ``addresses`` and learns of the others from their status. Use it
+    with ``async with``, which closes its connections.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""An incoming call, whether it came as a separate RPC or as a question on a stream."""
+"""An incoming gRPC call, whether it came as a separate RPC or over an ExchangeRPC stream."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Respond: TypeAlias = Callable[[grpc.StatusCode, str, bytes], None]
 
 
 class Call:
-    """An incoming call that waits for its end.
+    """An incoming call that has yet to be answered.
 
     The first ``answer``, ``refuse`` or ``give_up`` ends it; later ones do nothing. ``speaker`` is
     the name in the caller's certificate, "" without TLS.
@@ -38,7 +38,7 @@ class Call:
             self._respond(code, details, b"")
 
     def give_up(self) -> None:
-        """End the call without an answer, because its caller has gone or its time is over."""
+        """End the call as CANCELLED, because its caller has gone or its deadline has passed."""
         self.refuse(grpc.StatusCode.CANCELLED, "the caller no longer waits for an answer")
 
     def _end(self) -> bool:
@@ -53,8 +53,7 @@ def parse_request(kind: type[Any], data: bytes) -> Any:
     """Parse ``data`` as a message of class ``kind``.
 
     Raises:
-        CodecError: ``data`` does not parse, or it has fields that this version does not know: they
-            could mean anything.
+        CodecError: ``data`` does not parse, or has unknown fields, which may not be safe to ignore.
     """
     name = kind.DESCRIPTOR.name
     try:

@@ -6,9 +6,9 @@
 
 1. The authority signs for this cluster only, so a certificate of another cluster is worth nothing
    here, whatever name it has.
-2. A certificate's common name is the only name that its holder may use as a sender
-   (``security.objection``). Its host name is the same, so that a caller knows which node it has
-   reached, at whichever address or proxy.
+2. A node may send messages only under the common name of its certificate (``security.objection``).
+   The certificate has the same name as a host name, so that a caller can verify which node it has
+   reached, even through a proxy.
 3. Keys are EC P-256 (RFC 5480), readable by their owner only.
 """
 
@@ -39,7 +39,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.security import (
 
 VALID_FOR: Final = timedelta(days=5 * 365)
 _BACKDATED: Final = timedelta(days=1)
-"""New certificates are valid from this long ago, for machines whose clocks are behind ours."""
+"""New certificates are backdated by this much, for machines whose clocks are behind ours."""
 _COMMON_NAME_MAX: Final = 64
 
 
@@ -77,7 +77,7 @@ def make_certificates(
 
 @contextmanager
 def _locked(directory: Path) -> Iterator[None]:
-    """Hold a lock on ``directory``, so that nodes that start together create one authority."""
+    """Lock ``directory``, so that nodes that start at once do not each create an authority."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
@@ -179,7 +179,7 @@ def _usage(*, authority: bool) -> x509.KeyUsage:
 def _write(
     directory: Path, name: str, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey
 ) -> None:
-    """Write the key, then the certificate: where a certificate exists, its key is complete."""
+    """Write the key before the certificate, so that a certificate never exists without its key."""
     file = key_file(directory, name)
     file.unlink(missing_ok=True)  # An interrupted start may have left it without a certificate.
     text = key.private_bytes(

@@ -1,4 +1,4 @@
-"""Live clients: they send what a client session wants to transmit, and report what came of it."""
+"""Live clients: send the messages of a ``ClientSession`` over gRPC, and feed the results back."""
 
 from __future__ import annotations
 
@@ -42,17 +42,17 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 CONNECT_TIMEOUT_S: Final = 0.5
 SEND_MARGIN: Final = Nanos(20_000_000)
-"""An operation is not sent any more when less than this is left before its deadline.
+"""An operation is not sent if fewer nanoseconds than this are left before its deadline.
 
 No answer would come in time, and a request that was never sent certainly has no effect.
 """
 
 
 Witness: TypeAlias = Callable[[Message, Nanos, Nanos, Message | str], None]
-"""Called for every transmission that is over.
+"""A callback that is called whenever one attempt to send a request has ended.
 
-Its arguments are the question, when it was sent, when it ended, and the answer or the reason why
-there is none.
+Its arguments are the request, the times at which the attempt began and ended, and the answer or a
+text that says why there is none.
 """
 
 
@@ -81,9 +81,10 @@ class Connections:
         return tuple(self._addresses)
 
     async def learn(self, added: Iterable[tuple[NodeId, str]]) -> bool:
-        """Learn the addresses of nodes that were ``added`` to the running cluster.
+        """Record the addresses of nodes that joined the running cluster, as (node, address) pairs.
 
-        Nodes that were given at the beginning keep their address. Return whether anything is new.
+        Nodes passed to the constructor keep their address. Return whether any address changed or
+        was added.
         """
         news = False
         for node, address in added:
@@ -101,7 +102,7 @@ class Connections:
 
         Raises:
             NotConnected: There is no connection, so the message certainly never left.
-            NoAnswer: Nobody knows what became of it.
+            NoAnswer: No valid answer came; the message may or may not have been executed.
             CodecError: It cannot be encoded, and never left.
         """
         request = self.codec.encode(message)
@@ -169,8 +170,8 @@ class SessionRunner:
     async def call(self, request: Request) -> Ending:
         """Run one operation to its end.
 
-        If this is cancelled, nobody knows what became of the operation, and the session must not be
-        used again.
+        If this is cancelled, the operation's outcome is unknown, and the session must not be used
+        again.
 
         Raises:
             CodecError: The request cannot be encoded; nothing was sent, and the session must not be
@@ -295,7 +296,7 @@ class GrpcClient:
         return self._runner.session.asked
 
     async def call(self, request: Request) -> Ending:
-        """Run one operation to its end, at most ``timeouts.operation`` later.
+        """Run one operation and return its result, within ``timeouts.operation`` at the latest.
 
         Raises:
             CodecError: The request cannot be encoded; nothing was sent.

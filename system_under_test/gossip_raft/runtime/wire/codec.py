@@ -126,8 +126,7 @@ _RECORDS_MAX: Final = 256
 
 
 class GossipRecords:
-    """Converts gossip maps. Most messages carry the same map as before, so the newest record of
-    each node is cached in both directions, and compared as a whole."""
+    """Converts gossip maps to protobuf and back, caching the latest record of each node."""
 
     def __init__(self) -> None:
         self._encoded: dict[NodeId, tuple[GossipRecord, wire.GossipRecord]] = {}
@@ -165,7 +164,7 @@ class GossipRecords:
 
 
 class Codec:
-    """Converts messages for and from the members and clients of one ``cluster``."""
+    """Converts the messages of one ``cluster`` to protobuf and back."""
 
     def __init__(self, cluster: str) -> None:
         self.cluster: Final = cluster
@@ -214,7 +213,7 @@ class Codec:
         )
 
     def acknowledgement(self, ack: Message) -> wire.AckEntriesReply:
-        """Return a gateway's reply to the AckEntriesRPC ``ack``; the core has no such message."""
+        """Return the gateway's reply to the AckEntriesRPC ``ack``; it exists only on the wire."""
         return wire.AckEntriesReply(
             envelope=wire.Envelope(
                 cluster=self.cluster,
@@ -393,7 +392,7 @@ def _encode_unavailable(body: Unavailable) -> wire.Unavailable:
 
 
 def _left(expires_in: Nanos | None) -> Nanos | None:
-    """Return the time left; at least 0, as a request that is passed on may have waited too long."""
+    """Return ``expires_in``, but at least 0: a forwarded request may have expired already."""
     return None if expires_in is None else Nanos(max(0, expires_in))
 
 

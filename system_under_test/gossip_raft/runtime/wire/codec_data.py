@@ -50,7 +50,7 @@ MicroOperation: TypeAlias = Get | Put | Append
 
 
 def require(holder: Wire, *fields: str) -> None:
-    """Raise ``CodecError`` unless ``holder`` has each of the submessages ``fields``."""
+    """Raise ``CodecError`` unless every submessage named in ``fields`` is set in ``holder``."""
     for field in fields:
         if not holder.HasField(field):
             raise CodecError(f"{holder.DESCRIPTOR.name}.{field} is missing")

@@ -1,12 +1,13 @@
 """Both ends of ExchangeRPC, which carries many calls over one stream.
 
-A message on a stream costs a third of a separate call, and all questions or answers of one turn of
-the event loop share a message. Each question is still a call with its own deadline:
+A message on a stream costs a third as much as a separate RPC. All requests (*questions*) or replies
+(*answers*) of one turn of the event loop are batched into one message. Each question is still a
+call with its own deadline:
 
 1. It is answered at most once. An answer that is late, or lost with the stream, does not count.
 2. When a stream ends, all calls that wait on it fail. Nothing is carried over to the next stream,
    so a stream that was cut delivers nothing stale.
-3. A question whose asker no longer waits is dropped, if it has not been sent yet.
+3. A question that is not sent yet is dropped if its caller has stopped waiting.
 """
 
 from __future__ import annotations
@@ -27,9 +28,9 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call, Respond, parse_request
 
 FRAME_BYTES_MAX: Final = 256 * 1024
-"""Limit for a message that several questions or answers share; a single one may be larger."""
+"""The size limit of a batch of questions or answers; a single one may be larger."""
 UNREAD_MAX: Final = 1_000
-"""The server stops reading a client's questions while more than this many answers are unread."""
+"""The server stops reading a client's questions while more answers than this wait to be sent."""
 _OVERHEAD: Final = 64
 """The most bytes that a question or an answer adds to its payload, apart from error details."""
 _CODES: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
@@ -42,8 +43,8 @@ Item = TypeVar("Item")
 class Batcher(Generic[Item]):
     """Collects items and sends them in batches.
 
-    All items of one turn of the event loop are sent together, and so are those that are put in
-    while a batch is being sent.
+    Items added in the same turn of the event loop form one batch. Items added while a batch is
+    being sent form the next batch.
     """
 
     def __init__(self, send: Callable[[list[Item]], Awaitable[None]]) -> None:
@@ -173,7 +174,7 @@ class Asker:
 # --- who answers ---------------------------------------------------------------------
 
 Begin: TypeAlias = Callable[[str, bytes, str, Respond], Call]
-"""Starts to serve a call, given the method's name, the request, the caller and a ``Respond``."""
+"""A callback that starts to serve a call, given (method name, request, caller, ``Respond``)."""
 
 
 class StreamContext(Protocol):
@@ -202,7 +203,9 @@ class Answerer:
         self._is_over = False
 
     async def serve(self) -> None:
-        """Answer questions until the asker or ``stop`` ends the stream and all are answered.
+        """Answer questions until the client closes the stream or ``stop`` is called.
+
+        The questions received by then are still answered.
 
         Raises:
             CodecError: The asker violates the protocol.

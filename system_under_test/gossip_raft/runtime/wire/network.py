@@ -1,8 +1,8 @@
 """Implement the port ``Network`` of a live node: messages become gRPC calls.
 
-A request becomes a call, and the answer to the call is received like any message. An incoming call
-is received as a request, and waits for the reply with the same number. If anything goes wrong with
-a call, its message is lost, which the protocol expects.
+An outgoing request becomes a call, and the call's reply is delivered to the node as a message. An
+incoming call is delivered as a request, and stays open until the node sends a reply with the same
+request number. If a call fails, its message is simply lost, which the protocol tolerates.
 """
 
 from __future__ import annotations
@@ -50,10 +50,12 @@ IN_FLIGHT_MAX: Final = 64
 STOP_GRACE_S: Final = 0.2
 """The seconds that a stopping server waits for its final errors to reach the waiting callers."""
 NO_ANSWER: Final = "no answer will come"
-"""Details of the error when this node stops, or when the caller has repeated its request."""
+"""The error text for a waiting call if this node stops, or if the caller repeats the request."""
 TERM_MAX: Final = 2**62
-"""Messages with a higher term are refused. No cluster reaches it by elections, and a node that
-adopted such a term would have no higher ones left for elections."""
+"""Messages with a higher term than this are refused.
+
+No real cluster gets this far, and a node that adopted such a term could run out of terms.
+"""
 
 log = logging.getLogger(__name__)
 
@@ -92,9 +94,10 @@ class GrpcNetwork:
         observe: Observe | None = None,
         also: tuple[grpc.GenericRpcHandler, ...] = (),
     ) -> int:
-        """Start to serve; return the port, as ``address`` may have port 0.
+        """Listen on ``address``, whose port may be 0; return the actual port.
 
-        ``observe`` is called for every call served. ``also`` are more services on the same port.
+        ``observe`` is called for every call served. ``also`` has more services to offer on the same
+        port.
 
         Raises:
             PortInUse: The address cannot be listened on.
@@ -118,7 +121,7 @@ class GrpcNetwork:
         self._look_up = look_up
 
     async def ask_own_node(self, message: Message) -> None:
-        """Put a client's question to this node itself; return when it is answered."""
+        """Deliver a client request to the local node without gRPC; return when it is answered."""
         ended = asyncio.Event()
         call = Call("", lambda *_: ended.set())
         self._deliver(message, call)
@@ -257,7 +260,7 @@ class GrpcNetwork:
     def _deliver(self, message: Message, call: Call) -> None:
         """Hand ``message`` to the node, whose reply will answer ``call``.
 
-        A repeated question replaces the earlier one, whose call then fails.
+        If an earlier call with the same sender and request number is still waiting, it is aborted.
         """
         key = (message.source, message.request)
         earlier = self._waiting.get(key)
@@ -280,7 +283,7 @@ def _highest_term(message: Message) -> int:
 
 
 def _drop(_message: Message) -> None:
-    """Lose a message, as the node does not listen yet or has stopped."""
+    """Discard a message; this is the receiver before the node starts and after it stops."""
 
 
 def _nowhere(_node: NodeId) -> None:

@@ -1,7 +1,7 @@
-"""The use of gRPC by clients and servers: methods, and options of channels and servers.
+"""gRPC plumbing for clients and servers: the table of methods, channels, and their options.
 
-Any client can call any method as a separate RPC. Our own nodes and clients send the frequent ones
-over a stream that each connection has (``exchange``).
+Any client can call any method as a separate RPC. Our own nodes and clients send frequent calls over
+one long-lived stream per connection instead (see ``exchange``).
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ GOSSIP_RAFT: Final = "GossipRaft"
 GATEWAY: Final = "Gateway"
 
 MESSAGE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Size limit of a message: more than a full batch, or than the largest request that a node admits.
+"""The size limit of a message in bytes; it exceeds any batch of entries and any valid request.
 
 gRPC refuses larger ones (RESOURCE_EXHAUSTED, with both sizes) before it reads them.
 """
 ASKED_BYTES_MAX: Final = 64 * 1024
-"""A larger request is sent as a separate RPC, because in a stream it would delay later ones."""
+"""Requests above this size go as separate RPCs, because on the stream they would delay others."""
 ASKED_OVER_A_STREAM: Final = frozenset(
     {"HeartbeatRPC", "PullEntriesRPC", "UpdatePositionRPC", "PutEntriesRPC", "ReadRPC"}
 )
-"""The methods that are frequent and whose messages are small."""
+"""The methods that are called over the shared stream, because they are frequent and small."""
 _SIZES: Final = (
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
@@ -67,7 +67,7 @@ log = logging.getLogger(__name__)
 Observe: TypeAlias = Callable[[str, str], None]
 """Called for every call that ended, with its method and the name of its status code."""
 Serve: TypeAlias = Callable[[Any, Call], None]
-"""Called with a request and its call; it must make sure that the call is answered."""
+"""A callback that gets a parsed request and its ``Call``, and must make sure it is answered."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,13 +100,13 @@ _METHOD_OF: Final = {method.request: method for methods in METHODS.values() for 
 
 
 def service_name(service: str) -> str:
-    """Return the full name of a service, as clients ask for it."""
+    """Return the fully qualified protobuf name of ``service``."""
     name: str = wire.DESCRIPTOR.services_by_name[service].full_name
     return name
 
 
 class Peer:
-    """The channel to one address; with TLS, only to the holder of a certificate for ``name``."""
+    """A gRPC channel to one address; under TLS, the server needs a certificate for ``name``."""
 
     def __init__(self, address: str, security: Security | None = None, name: str = CLIENTS) -> None:
         if security is None:
@@ -133,7 +133,7 @@ class Peer:
     def start(self, request: WireRequest, timeout_s: float) -> asyncio.Future[bytes]:
         """Send ``request``; return a future for the reply's bytes, which ``parse_reply`` reads.
 
-        The future raises as ``call`` does.
+        The future raises ``grpc.aio.AioRpcError`` if no answer comes.
         """
         method = _METHOD_OF[type(request)]
         data = request.SerializeToString()
@@ -150,7 +150,7 @@ class Peer:
         return reply
 
     async def connected(self) -> bool:
-        """Wait until the channel is ready or cannot connect for now; return whether it is ready."""
+        """Wait until the channel has connected or failed to; return whether it is connected."""
         while True:
             state = self.channel.get_state(try_to_connect=True)
             match state:
@@ -288,9 +288,9 @@ async def start_server(
     observe: Observe | None = None,
     also: tuple[grpc.GenericRpcHandler, ...] = (),
 ) -> tuple[Server, int]:
-    """Serve all methods of ``service`` with ``serve``; return the server and its port.
+    """Start a gRPC server that passes calls of ``service`` to ``serve``; return (server, port).
 
-    ``also`` are more services on the same port.
+    ``also`` has more services to offer on the same port.
 
     Raises:
         PortInUse: The address cannot be listened on.

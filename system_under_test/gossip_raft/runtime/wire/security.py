@@ -1,8 +1,8 @@
 """Mutual TLS on all links of a cluster, if its configuration names certificates.
 
 1. Callers without a certificate of the cluster's authority are refused.
-2. The source that a message names must fit the certificate of its sender. A node speaks by its own
-   name only. A client may use any name that is not a member's, and only for clients' requests.
+2. The source named in a message must match the sender's certificate. A node may use only its own
+   name. A client may use any name that is not a member's, and may send only client requests.
 3. A caller checks the name of the node that it means to reach, not its address, which may be that
    of a proxy.
 """
@@ -102,7 +102,7 @@ def speaker(context: grpc.aio.ServicerContext[Any, Any]) -> str:
 
 
 def objection(identity: str, source: str, members: Collection[str]) -> str | None:
-    """Explain why the holder of certificate ``identity`` may not speak as ``source`` (law 2).
+    """Return why a certificate for ``identity`` may not send as ``source`` (law 2 above).
 
     Return ``None`` if it may.
     """
@@ -111,5 +111,5 @@ def objection(identity: str, source: str, members: Collection[str]) -> str | Non
 
 
 def forged(identity: str, source: str) -> str:
-    """Return the error text for a certificate ``identity`` that may not send as ``source``."""
+    """Return the error text for a message from ``source`` sent with ``identity``'s certificate."""
     return f"the certificate of {identity!r} does not allow messages from {source!r}"

@@ -1,4 +1,4 @@
-"""One node of a directed world, with its disk and its ports."""
+"""One node of a directed schedule; it stands in for the node's clock, network and disk."""
 
 from __future__ import annotations
 
@@ -47,12 +47,12 @@ class Actor:
     """A node of a directed schedule; it reports what it does to the transcript and in ``trace``.
 
     Attributes:
-        disk: The content of its stable storage, which outlives every life.
-        mutant: The planted bug that its next life has.
-        trap: A kind of effect and a count n: the node crashes before the n-th such effect from now.
-        damaged: The first entry on disk that fails its checksum.
+        disk: The content of its stable storage, which survives restarts.
+        mutant: The name of the bug that the node gets at its next start, if any.
+        trap: A pair (kind of effect, n): the node crashes before the n-th such effect from now.
+        damaged: The index of the first entry on disk that fails its checksum, if any.
         sync_fails: True if nothing that is written reaches the disk any more.
-        slow: True if what is written reaches the disk only with ``sync``.
+        slow: True if writes reach the disk only when ``sync`` is called.
     """
 
     def __init__(self, world: DirectedWorld, node: NodeId, disk: DurableState) -> None:
@@ -111,7 +111,7 @@ class Actor:
         self._obey(self._wake)
 
     def sync(self) -> None:
-        """Finish the write under way, and those that follow from it."""
+        """Finish the pending write, and any further writes that its completion triggers."""
         while self._writing is not None:
             (persist, durable), self._writing = self._writing, None
             self._write(persist, durable)

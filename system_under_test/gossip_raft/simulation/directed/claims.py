@@ -1,4 +1,4 @@
-"""The claims that a transcript can make of its world. A false claim is recorded as a complaint.
+"""Assertions (*claims*) that a transcript can make about the nodes; false ones are complaints.
 
 claim leader NODE            NODE leads, and no other node that is up believes that it does
 claim no leader NODE         NODE does not believe that it leads

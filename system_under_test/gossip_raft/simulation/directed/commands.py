@@ -24,7 +24,7 @@ from hearsay.system_under_test.names import MS, Nanos
 
 
 def split_deadline(words: list[str]) -> tuple[list[str], Nanos | None]:
-    """Split off ``within MS`` at the end, and return the rest and that time, or ``None``."""
+    """Split a trailing ``within MS`` off ``words``; return the rest and the nanoseconds, if any."""
     match words:
         case [*rest, "within", milliseconds]:
             return rest, Nanos(int(milliseconds) * MS)
@@ -33,7 +33,7 @@ def split_deadline(words: list[str]) -> tuple[list[str], Nanos | None]:
 
 
 def commands(words: Sequence[str]) -> tuple[Command, ...]:
-    """Parse the commands of one request, which have ``+`` between them."""
+    """Parse the commands of one request, which are separated by ``+``."""
     return tuple(_command(part.split()) for part in " ".join(words).split(" + "))
 
 

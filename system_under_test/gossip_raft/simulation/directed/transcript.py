@@ -1,4 +1,4 @@
-"""Transcripts: commands, and everything that happened after each, in one readable text.
+"""Parse and replay transcripts: texts that list commands, each with its expected output.
 
 A text is a list of stanzas separated by blank lines::
 

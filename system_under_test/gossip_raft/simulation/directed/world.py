@@ -92,21 +92,21 @@ DELIVERIES_MAX: Final = 2_000
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """A message from a client to a node, or from a node to a client, at ``moment``."""
+    """A message between a client and a node, with its time stamp ``moment``."""
 
     moment: Nanos
     message: Message
 
 
 class DirectedWorld:
-    """A world in which nothing moves unless a command says so.
+    """A cluster in which no time passes and no message moves unless a command says so.
 
-    ``rules`` are those of every node to which the transcript gives no bug. If ``obeys_rules`` is
-    false, no node gets the bug that the transcript asks for: correct nodes then run the same
-    schedule.
+    ``rules`` makes the protocol rules for nodes without a bug. If ``obeys_rules`` is false, the
+    transcript's ``rules`` commands plant no bugs, so that correct nodes run the same schedule.
 
     Attributes:
-        asked, answered: The messages between clients and nodes, in order, since ``anew``.
+        asked, answered: The requests of clients and the replies to them, in order, since the last
+            ``anew`` command.
         complaints: The claims that did not hold.
     """
 
@@ -166,7 +166,7 @@ class DirectedWorld:
         return Nanos(self._moments)
 
     def sent(self, message: Message) -> None:
-        """Accept a message that leaves a node, for another node or for a client."""
+        """Put a node's outgoing message in flight, or record it if it is for a client."""
         if message.target not in self.actors:
             self.answered.append(Heard(self.moment(), message))
         elif self._is_too_large(message):
@@ -335,7 +335,7 @@ class DirectedWorld:
     def _do_stabilize(self, words: list[str]) -> None:
         """Deliver messages, the oldest first, until none is left.
 
-        This ends, because nodes begin nothing new while no time passes.
+        The messages run out eventually, because nodes start nothing new while time stands still.
         """
         among = set(words) or set(self.actors)
         for _ in range(DELIVERIES_MAX):
