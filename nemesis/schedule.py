@@ -44,7 +44,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         if not self.steps:
-            raise MalformedSchedule("steps: the list is empty, but must end with heal-all")
+            raise MalformedSchedule("steps: the list is empty; its last step must be heal-all")
         if len(self.steps) > STEPS_MAX + 1:
             found, most = len(self.steps), STEPS_MAX + 1
             raise MalformedSchedule(f"steps: there are {found:,}, but at most {most:,} are allowed")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import shutil
 import subprocess
 import sys
 from contextlib import chdir, redirect_stderr, redirect_stdout
@@ -14,6 +15,7 @@ import pytest
 import typer.main
 
 from hearsay.harness.cli import main
+from hearsay.harness.exit_codes import ExitCode
 
 ROOT = Path(__file__).parents[3]
 TIMEOUT_S = 120
@@ -56,6 +58,17 @@ def hearsay_here(
     return subprocess.CompletedProcess(
         typed, ended.value.code, stdout.getvalue(), stderr.getvalue()
     )
+
+
+def caught_live(store: Path, *options: str) -> subprocess.CompletedProcess[str]:
+    """Make a live run that must be invalid; try again if its timing hid the bug."""
+    for _ in range(3):
+        done = hearsay_here("run", *options, "--store", store)
+        if done.returncode == ExitCode.INVALID:
+            return done
+        assert done.returncode in {ExitCode.VALID, ExitCode.INCONCLUSIVE}, done
+        shutil.rmtree(store)
+    pytest.fail(f"three runs missed the bug: {options}")
 
 
 def command(*arguments: str | Path) -> list[str]:

@@ -15,7 +15,7 @@ from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay, hearsay_here
+from tests.harness.cli.hearsay import TIMEOUT_S, caught_live, command, hearsay, hearsay_here
 from tests.processes import wait_until_dead
 
 pytestmark = pytest.mark.live
@@ -108,8 +108,7 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
     tmp_path: Path, bug: str, faults: str, anomaly: str
 ) -> None:
     arguments = ("--bug", bug, "--faults", faults, "--time", "5", "--seed", "6")
-    done = hearsay_here("run", *arguments, "--store", tmp_path)
-    assert done.returncode == 1, done
+    done = caught_live(tmp_path, *arguments)
     assert f"--bug {bug} --seed 6" in done.stdout
     explained = hearsay_here("explain", "latest-failed", "--store", tmp_path)
     assert explained.returncode == 1

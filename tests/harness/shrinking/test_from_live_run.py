@@ -16,7 +16,7 @@ from hearsay.harness.simulated.run import simulate
 from hearsay.histories.cluster.event import Invoked, Opened
 from hearsay.histories.journal import JournalWriter, read_journal
 from hearsay.histories.op import Nanos
-from tests.harness.cli.hearsay import hearsay, hearsay_here
+from tests.harness.cli.hearsay import caught_live, hearsay, hearsay_here
 
 pytestmark = pytest.mark.live
 
@@ -25,11 +25,7 @@ pytestmark = pytest.mark.live
 def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make a store with one live run that is invalid."""
     path = tmp_path_factory.mktemp("store")
-    done = hearsay_here(
-        *("run", "--bug", "stale-read", "--time", "6", "--faults", "pause"),
-        *("--seed", "4", "--store", path),
-    )
-    assert done.returncode == ExitCode.INVALID, done
+    caught_live(path, "--bug", "stale-read", "--time", "6", "--faults", "pause", "--seed", "4")
     return path
 
 
