@@ -1,4 +1,4 @@
-"""The conditions that a fault can impose on a directed link, as data, and their random draws.
+"""The conditions that a fault can impose on a one-way link, and how their effects are drawn.
 
 A condition is imposed on links and lifted again. Several may be active at the same time, and their
 effects combine. Live runs apply them to connections, bytes and calls (in proxies), simulated runs
@@ -28,9 +28,9 @@ UNAVAILABLE: Final = 14
 class Distribution(Enum):
     """The distribution of a latency around its base. A drawn latency is never below 0.
 
-    ``UNIFORM``: within ± jitter. ``NORMAL``: the jitter is the standard deviation. ``EXPONENTIAL``:
-    the jitter is the mean of what is added to the base. ``PARETO``: the same, with the heavy tail
-    of a Lomax distribution of shape 2, whose variance is infinite.
+    ``UNIFORM``: base ± jitter. ``NORMAL``: the jitter is the standard deviation. ``EXPONENTIAL``: a
+    random delay whose mean is the jitter is added to the base. ``PARETO``: likewise, but the delay
+    is heavy-tailed (a Lomax distribution of shape 2, with infinite variance).
     """
 
     UNIFORM = "uniform"
@@ -44,7 +44,7 @@ class Cut(Struct, frozen=True, tag_field="condition", tag="cut"):
 
 
 class Refusing(Struct, frozen=True, tag_field="condition", tag="refuse"):
-    """A link whose connections are broken and whose new connections are refused, both visibly."""
+    """A link that breaks its open connections and refuses new ones, with visible errors."""
 
 
 class Slow(Struct, frozen=True, tag_field="condition", tag="slow"):
@@ -77,7 +77,7 @@ class HalfOpen(Struct, frozen=True, tag_field="condition", tag="half-open"):
 
 
 class SlowClose(Struct, frozen=True, tag_field="condition", tag="slow-close"):
-    """A link on which the end of a connection arrives ``latency_ns`` later than its data."""
+    """A link that delays the closing of each connection by ``latency_ns``."""
 
     latency_ns: Nanos
 
@@ -101,8 +101,8 @@ class Crowded(Struct, frozen=True, tag_field="condition", tag="crowd"):
 class Flapping(Struct, frozen=True, tag_field="condition", tag="flap"):
     """A link that is cut and restored again and again.
 
-    Time is divided into periods of ``period_ns``, counted from 0 when the condition is imposed. The
-    link is cut in one period out of every ``turns``: the one with number ``turn``.
+    Time is divided into periods of ``period_ns``, numbered from 0 when the condition is imposed.
+    The link is cut during period ``p`` if ``p % turns == turn``.
     """
 
     period_ns: Nanos
@@ -158,7 +158,7 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
 
     Attributes:
         how: The effect on a call that is hit.
-        methods: The methods concerned, by the last part of their path ("HeartbeatRPC"). Empty: all.
+        methods: The names of the affected RPC methods, such as "HeartbeatRPC"; empty means all.
         probability: Probability that a call is hit, independently of the others.
         latency_ns: Longest delay by ``DELAY``; each delay is drawn uniformly from 0 to this.
         status: The gRPC status code with which ``FAIL`` answers.
@@ -178,7 +178,7 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
 
 
 CallCondition: TypeAlias = Weather | Meddled
-"""Conditions that need a relay, which can tell single calls apart; a TCP proxy cannot."""
+"""The conditions that act on single RPC calls, which a plain TCP proxy cannot tell apart."""
 Condition: TypeAlias = (
     Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
 )
@@ -274,7 +274,7 @@ def drawn_latency(slow: Slow, draw: Draw) -> int:
 
 
 class Fate(NamedTuple):
-    """The fate of one request or of one reply.
+    """The effect of a link's conditions on one request or reply.
 
     Attributes:
         lost: It never arrives.

@@ -1,4 +1,4 @@
-"""The harness's view of a system under test: nodes, and the faults they support.
+"""The interface through which the harness controls a system under test and injects faults.
 
 Operations are coroutines that return when the change has really taken effect. A simulated system
 completes them without suspending. A system shows which faults it supports by the protocols it
@@ -45,11 +45,11 @@ class Evidence:
 
 
 UNMET: Final = Evidence("it met no traffic that it could disturb", effect=False)
-"""The evidence of a link condition that affected no traffic, even if other faults did."""
+"""The ``Evidence`` for a link condition that never affected any traffic."""
 
 
 def together(parts: Iterable[Evidence]) -> Evidence:
-    """Merge the evidence of several parts of one fault, which took effect if any of them did."""
+    """Merge the evidence from the parts of one fault; the fault took effect if any part did."""
     found = tuple(parts)
     effects = [part.effect for part in found]
     known = True in effects or (effects and None not in effects)
@@ -106,7 +106,7 @@ class Partitionable(Protocol):
     """A system whose links can be broken. Each condition lasts until it is lifted or healed."""
 
     def cannot_suffer(self, condition: Condition) -> str | None:
-        """Explain why this system does not support ``condition``; return ``None`` if it can."""
+        """Explain why this system does not support ``condition``; return ``None`` if it does."""
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Impose ``condition`` on ``links`` from now on."""
@@ -115,7 +115,7 @@ class Partitionable(Protocol):
         """Undo one ``impose`` with the same arguments. Data held back by a cut are lost for good.
 
         Return what happened on the links meanwhile ("dropped 812 bytes on 4 links"), and whether
-        ``condition`` affected any traffic: a cut link that nobody used has harmed nobody.
+        ``condition`` affected any traffic. For example, cutting an unused link has no effect.
         """
 
     async def reset(self, links: Collection[Link]) -> Evidence:
@@ -136,20 +136,20 @@ class Reconfigurable(Protocol):
     """
 
     async def add(self, node: NodeId) -> Evidence:
-        """Make ``node``, one of ``nodes`` that was removed, a member again."""
+        """Add ``node``, which was removed earlier, back to the cluster."""
 
     async def remove(self, node: NodeId) -> Evidence:
         """Remove ``node`` from the cluster; its process goes on running."""
 
     async def readmit(self, nodes: Collection[NodeId]) -> str:
-        """Make those of ``nodes`` that were removed members again, and return what was done.
+        """Add back any of ``nodes`` that were removed, and return a description of what was done.
 
-        Wait until the nodes that answer report all of them as members, or until a time-out. Return
-        "" if there was nothing to do.
+        Wait until every responding node lists all of ``nodes`` as members, or until a timeout.
+        Return "" if there was nothing to do.
         """
 
     async def transfer(self, target: NodeId | None) -> Evidence:
-        """Hand leadership to ``target``, or to the best prepared node if that is ``None``."""
+        """Hand leadership to ``target``, or to the most up-to-date node if that is ``None``."""
 
 
 @runtime_checkable
@@ -209,7 +209,7 @@ class Powered(Protocol):
     async def lose_power(self, node: NodeId, *, torn: bool) -> Evidence:
         """Kill the node and lose all data that it had not synced; return what was lost.
 
-        A part of the data that was being written may survive, and surely does if ``torn``.
+        Part of the write in progress may survive. If ``torn`` is true, a part always survives.
         """
 
 

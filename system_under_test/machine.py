@@ -26,7 +26,8 @@ class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):
 class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
     """A clock that is ahead by ``offset_ns``, or behind if that is negative, until this is lifted.
 
-    Then it is set right; a monotonic clock that was ahead stands still until true time catches up.
+    Lifting removes the offset. A monotonic clock that was ahead then stands still until the true
+    time catches up.
     """
 
     offset_ns: int
@@ -43,7 +44,7 @@ class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):
 
 
 class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
-    """A clock that is ahead by ``offset_ns`` in every other period of ``period_ns``."""
+    """A clock that jumps ``offset_ns`` ahead and back again, switching every ``period_ns``."""
 
     offset_ns: Nanos
     period_ns: Nanos

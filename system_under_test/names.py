@@ -11,7 +11,7 @@ Nanos = NewType("Nanos", int)
 US: Final = 1_000
 MS: Final = 1_000_000
 SECOND: Final = 1_000_000_000
-"""One second in nanoseconds, as ``US`` and ``MS`` are a microsecond and a millisecond."""
+"""One second in nanoseconds. ``US`` and ``MS`` are a microsecond and a millisecond."""
 
 PPM: Final = 1_000_000
 """A ratio of 1 in parts per million."""

@@ -18,8 +18,8 @@ class WrongClock:
        fast, or too slow if that is negative.
     2. It can be set forward and back. When it is set back, it stands still until the new time
        catches up, so its reading never decreases.
-    3. The caller that imposes ``Strobing`` must call ``flip`` after every period, with the same
-       object: there may be others with equal values.
+    3. After imposing a ``Strobing``, the caller must call ``flip`` at the end of every period. It
+       must pass the same object, because strobes are told apart by identity.
     """
 
     __slots__ = ("_ahead", "_conditions", "_drift_ppm", "_offset", "_rate_ppm", "_shown", "_since")
@@ -35,7 +35,7 @@ class WrongClock:
         self._shown = Nanos(0)
         self._conditions: list[ClockCondition] = []
         self._ahead: set[int] = set()
-        """The strobes that are in their "ahead" phase, as ``id()`` of their conditions."""
+        """The ``id()`` of each ``Strobing`` whose offset is currently added to the clock."""
 
     def show(self, true: int) -> Nanos:
         """Return what the clock shows at the true time ``true``."""
@@ -51,7 +51,7 @@ class WrongClock:
     def true_time(self, time: int, true: int) -> int:
         """Return the true time at which the clock will show ``time``.
 
-        ``true`` is the current true time. It is returned if the clock has already reached ``time``.
+        ``true`` is the current true time; return it if the clock has already reached ``time``.
         """
         if time <= self._shown:
             return true

@@ -51,7 +51,7 @@ class Funds(Enum):
     """All accounts start at 0 and may go negative."""
 
     GIVEN = "given"
-    """The balances that the first snapshot shows; no account may owe money."""
+    """The first snapshot determines the initial balances; no account may go negative."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +83,7 @@ class Bank:
         return Phases((*self._opening(), EachWorker(once(_snapshot(self.options)))))
 
     def _opening(self) -> Iterable[Generator]:
-        """Yield transfers of 0: an account exists only once money was moved to it."""
+        """Yield transfers of 0, one generator each; they make sure that all accounts exist."""
         first, *others = _accounts(self.options)
         for account in others:
             yield UntilOk(Repeat(once(Transfer(STORE, first, account, 0))))

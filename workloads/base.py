@@ -1,4 +1,4 @@
-"""The interface of a workload: which calls to make, how to request them, who checks the answers."""
+"""The interface of a workload: its calls, their translation into requests, and its checkers."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from hearsay.workloads.generators.base import Generator
 class Workload(Protocol):
     """Everything about one kind of test, for live and simulated runs alike.
 
-    A workload is an immutable dataclass.  It does not decide how the ending of a request becomes an
-    outcome: ``client.outcome_of`` does that for all workloads.
+    A workload is an immutable dataclass. It does not translate replies and timeouts into outcomes:
+    ``client.outcome_of`` does that for all workloads.
     """
 
     @property
@@ -29,7 +29,7 @@ class Workload(Protocol):
 
     @property
     def form(self) -> Form:
-        """Return how other tools write the histories of such a test."""
+        """Return the ``Form`` in which other tools, such as Jepsen, write this test's calls."""
 
     def generator(self, rng: random.Random) -> Generator:
         """Return the endless generator of the main phase; all randomness comes from ``rng``.

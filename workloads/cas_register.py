@@ -26,7 +26,7 @@ from hearsay.workloads.register import RegisterOptions, register_call
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CasRegisterOptions(RegisterOptions):
-    """The options of registers, with mostly compare-and-sets of few values."""
+    """The options of cas-register. By default most calls are compare-and-sets on a few values."""
 
     reads_percent: int = option(25, "percentage of reads", most=100)
     writes_percent: int = option(

@@ -50,9 +50,9 @@ _MODULES: Final[Mapping[str, str]] = MappingProxyType(
 
 
 class _Workloads(Mapping[str, Workload]):
-    """All workloads; the module of one is imported when it is first asked for.
+    """A mapping from names to workloads that imports each workload's module on first use.
 
-    Importing them all takes longer than checking a small file, which needs only one.
+    Checking a small file needs only one workload, and takes less time than importing them all.
     """
 
     def __getitem__(self, name: str) -> Workload:
@@ -77,7 +77,7 @@ def _module(name: str) -> ModuleType:
 
 
 def workload(name: str, settings: Mapping[str, Setting] | None = None) -> Workload:
-    """Return the workload of that name, with ``settings`` and the defaults of all other options.
+    """Return the workload called ``name``, with ``settings`` overriding its default options.
 
     Raises:
         UnknownWorkload: No workload has that name.
@@ -93,7 +93,7 @@ def workload(name: str, settings: Mapping[str, Setting] | None = None) -> Worklo
 
 
 def clients(settings: Mapping[str, Setting]) -> ClientOptions:
-    """Return how the clients behave under the options of a run.  Raises BadOption."""
+    """Return the client options that ``settings`` select. Raises BadOption for a bad value."""
     return with_settings(CLIENTS, settings)
 
 
@@ -116,7 +116,9 @@ def options(name: str) -> tuple[Option, ...]:
 
 
 def settings(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
-    """Parse options typed as "NAME=VALUE" for the workload ``name``, or for any if it is ``None``.
+    """Parse "NAME=VALUE" texts as options of the workload ``name``.
+
+    If ``name`` is ``None``, accept only the options that all workloads share.
 
     Raises:
         UnknownWorkload: No workload has that name.
@@ -130,7 +132,7 @@ def settings(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
 
 
 def is_judged_by(name: str, setting: str) -> bool:
-    """Return whether ``setting`` changes how histories are judged, and not only what clients do."""
+    """Return whether the option ``setting`` affects how workload ``name`` checks histories."""
     option = next(option for option in options(name) if option.name == setting)
     values = option.words or (option.least, option.most)
     first, *others = [workload(name, {setting: value}) for value in values]

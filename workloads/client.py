@@ -1,8 +1,8 @@
 """Translate the calls of histories into requests to the store, and its answers into outcomes.
 
-``outcome_of`` is the only place where the ending of a session becomes an outcome.  No workload has
-a mapping of its own: a time-out recorded as a failure makes a checker report anomalies of a correct
-system.
+Only ``outcome_of`` turns an answer, a refusal or a timeout into an outcome. Workloads do not do
+this themselves, because recording a timeout as a failure would make checkers report false
+anomalies.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ from hearsay.workloads.errors import UnsupportedCall
 
 
 def request_of(call: Call, consistency: Consistency) -> Request:
-    """Return the request that makes ``call``; ``consistency`` applies to reads.
+    """Translate ``call`` into a request to the store; ``consistency`` applies to reads.
 
     Raises:
         UnsupportedCall: The store has no such command; the workload must make the request itself.
@@ -120,7 +120,7 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
 
 
 def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
-    """Return a transaction that is refused if ``version`` is no longer the current one.
+    """Return a transaction that writes ``value``, and is refused if ``version`` is outdated.
 
     ``key`` holds the list [value, version]. Each version also has a guard key. A put appends to its
     version's guard key and then overwrites that with a number. Appending to a number is refused, so
@@ -137,7 +137,7 @@ def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
 
 
 def outcome_of(call: Call, ending: Ending) -> Outcome:
-    """Return the outcome of ``call``, given how its session ended.
+    """Return the outcome of ``call``, given the answer, refusal or timeout in ``ending``.
 
     An answer of the wrong shape comes from a broken system.  It shows that the call was executed,
     but not what the call saw.  So the outcome is indeterminate.
@@ -196,7 +196,7 @@ def json_of_entry(element: Scalar) -> str:
 
 
 def _log_read(page: LogEntries) -> Outcome:
-    """Return how many raw entries are no longer kept, then the elements of those that are."""
+    """Return the outcome of a log read: the number of dropped entries, then the kept elements."""
     raw = [command for entry in page.entries for command in entry.commands]
     try:
         elements = [_element(json.loads(command.json)) for command in raw]  # type: ignore[union-attr]

@@ -18,7 +18,7 @@ class Contact(Enum):
 
     PINNED = "pinned"
     ROAMING = "roaming"
-    """The next node with every operation."""
+    """Each operation starts at the next node, round-robin."""
     LEADER = "leader"
     """The node that leads, as far as the client knows."""
 

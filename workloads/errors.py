@@ -29,7 +29,7 @@ class BadOption(WorkloadError, ValueError):
 
 
 class UnsupportedCall(WorkloadError):
-    """The store under test has no command for such a call."""
+    """The store under test has no command that implements the given call."""
 
     def __init__(self, call: Call) -> None:
         super().__init__(f"the store has no command for {describe_call(call)!r}")

@@ -37,11 +37,10 @@ from hearsay.workloads.keyed import Key, KeyedCalls, KeyedWorkload, MixOptions
 
 @dataclass(frozen=True, slots=True)
 class Consumers:
-    """The calls of ``inner``, where each poll goes on from where the last one of its process ended.
+    """Wraps ``inner`` so that each process's poll continues where its last poll of that log ended.
 
-    Polls that say where they start are left as they are.
-
-    ``offsets`` has, by process, the next offset of each log in use.  A new process begins at 0.
+    Polls with an explicit start are left unchanged. ``offsets[process][log]`` is the next offset to
+    poll; a new process begins at 0.
     """
 
     inner: KeyedCalls

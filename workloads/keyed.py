@@ -1,8 +1,8 @@
 """Calls on a few independent objects at a time, for all workloads that test single objects.
 
-A key serves for ``ops_per_key`` calls and is then replaced by a new one.  So neither the history of
-a key nor the number of its calls with unknown outcome grows with the length of the run (as in
-``jepsen.independent``).
+Each key is used for ``ops_per_key`` calls and then replaced by a new one, as in
+``jepsen.independent``. This bounds each key's history and its number of indeterminate calls,
+however long the run.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class KeyOptions:
 
     @property
     def converges(self) -> bool:
-        """Return whether reads may be stale, as long as the last ones are right."""
+        """Return whether only eventual consistency is required, so that reads may be stale."""
         return False
 
 
@@ -92,7 +92,7 @@ class Promise(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConvergentOptions(MixOptions):
-    """The options of objects that many systems keep only eventually consistent."""
+    """The options of workloads that can be checked for linearizability or eventual consistency."""
 
     consistency: Promise = option(Promise.LINEARIZABLE, "consistency that reads must have")
 
@@ -103,7 +103,7 @@ class ConvergentOptions(MixOptions):
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """One object in use.
+    """The generator's state for one key that is currently in use.
 
     ``calls`` is the number of calls made on it so far; ``in_flight`` of them have not completed.
     ``observed`` is the latest value that somebody saw there.  If the object has versions, it is the
@@ -127,7 +127,7 @@ MakeCall: TypeAlias = Callable[[Key, ProcessId, int], Call]
 
 @dataclass(frozen=True, slots=True)
 class KeyedCalls:
-    """Generates the calls that ``make`` returns, without end; ``keys`` are those in use."""
+    """An endless generator: it picks one of the active ``keys`` and asks ``make`` for a call."""
 
     options: KeyOptions
     make: MakeCall
@@ -174,7 +174,7 @@ def keyed_calls(options: KeyOptions, make: MakeCall, draws: Draws) -> KeyedCalls
 
 
 def pick(distribution: KeyDistribution, count: int, number: int) -> int:
-    """Pick one of ``count`` keys in use, given a number uniform in 0 .. 2**32 - 1."""
+    """Return an index below ``count``, given a random ``number`` uniform in 0 .. 2**32 - 1."""
     match distribution:
         case KeyDistribution.UNIFORM:
             return number % count
@@ -198,7 +198,10 @@ def read_recent(calls: Iterable[Call], keys_max: int) -> Generator:
 
 
 def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
-    """Return a read of each key, or a transaction that reads every subkey used under it."""
+    """Return a read of each of the last ``keys_max`` keys in ``calls``, latest first.
+
+    If transactions used a key, its read is a transaction over all the subkeys that they touched.
+    """
     used: dict[str, set[str]] = {}
     for call in reversed(tuple(calls)):
         steps = call.micro if isinstance(call, Txn) else ()
@@ -211,7 +214,7 @@ def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
 
 _LOW: Final = 2**32 - 1
 _WEIGHT: Final = 2**20
-"""The weight of the first key; whole numbers make a seed mean the same on every machine."""
+"""The Zipf weight of the first key. Integer weights give the same draws on every machine."""
 
 Chosen = TypeVar("Chosen", bound=KeyOptions)
 
@@ -221,16 +224,16 @@ class KeyedWorkload(Generic[Chosen]):
     """A workload of single calls on independent objects (see ``hearsay.workloads.base.Workload``).
 
     Attributes:
-        call: Makes the next call on a key, as ``MakeCall`` does, under the options.
+        call: Makes the next call on a key: a ``MakeCall`` with the options as first argument.
         objects: The form in which other tools write the histories of such objects.
         judges: The checkers, in addition to ``VacuityChecker``.
         eventual: The checkers that replace ``judges`` if the objects are only eventually
             consistent.
-        around: Wraps the generator of the calls that ``call`` makes.
-        last: Makes the final generator from the latest calls and the number of keys to look at.
+        around: Wraps the main generator, for example to add a release after each lock acquisition.
+        last: Builds the generator of final reads from the latest calls and ``final_keys_max``.
         reads: The consistency that reads ask for.
-        observed_min: The fewest answers that must have seen something.
-        acknowledged_min: The fewest operations that must have been answered.
+        observed_min: The run is inconclusive if fewer answers than this reveal any state.
+        acknowledged_min: The run is inconclusive if fewer operations than this are answered.
     """
 
     name: str
@@ -275,7 +278,7 @@ class KeyedWorkload(Generic[Chosen]):
 def reads_and(
     change: Callable[[Key, int], Call],
 ) -> Callable[[MixOptions, Key, ProcessId, int], Call]:
-    """Mix reads with the calls that ``change`` builds from a key and a random number."""
+    """Return a ``KeyedWorkload.call`` that either reads or returns ``change(key, number)``."""
 
     def call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Call:
         del process
@@ -289,7 +292,7 @@ def _fresh(number: int) -> Key:
 
 
 def _observed(completion: Completion, key: Key) -> Scalar:
-    """Return the value that the key is now known to hold, or the version."""
+    """Return the new ``key.observed``: the value, version or offset that ``completion`` shows."""
     outcome = completion.outcome
     if not isinstance(outcome, Ok):
         return key.observed

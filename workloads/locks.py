@@ -45,7 +45,7 @@ class LockOptions(KeyOptions):
 
 
 class Due(NamedTuple):
-    """A release that the worker of the lock's owner must make, but not before ``at``."""
+    """A pending ``release`` of a lock, which the owner's worker makes at time ``at`` or later."""
 
     at: Nanos
     release: Release
@@ -55,7 +55,7 @@ class Due(NamedTuple):
 class LockCalls:
     """Takes acquisitions from the generator ``acquire``, and adds the releases.
 
-    A process keeps a lock for ``hold`` nanoseconds, and makes no other call before it releases it.
+    A process holds each lock for ``hold`` nanoseconds, and makes no other call meanwhile.
     """
 
     acquire: Generator

@@ -59,7 +59,7 @@ EMPTY: Final = Txn(LOG, (Append(LOG, None),))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogOptions:
-    """The appended entries, and the frequency of reads of the whole log."""
+    """The options of the log workload: batch sizes, empty entries, and the frequency of reads."""
 
     batch_max: int = option(
         3, "limit on the entries of a batch; all sizes are equally likely", least=1

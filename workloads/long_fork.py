@@ -38,7 +38,10 @@ class LongForkOptions(KeyOptions):
 
 
 def group_call(options: LongForkOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a write to a group (the first two of every six calls) or a snapshot of it."""
+    """Return the next call on a group: two writes, then four snapshots, repeatedly.
+
+    Once every register has been written, all calls are snapshots.
+    """
     del process, number
     turn, at = divmod(key.calls, _TURN)
     register = 2 * turn + at

@@ -76,7 +76,10 @@ class MiniWorkload:
 
 @dataclass(frozen=True, slots=True)
 class MiniCalls:
-    """Generates transactions without end; ``keys`` has each key's number and last value written."""
+    """Generates transactions without end.
+
+    ``keys`` has a (key number, last value written) pair for each key in use.
+    """
 
     options: MiniOptions
     keys: tuple[tuple[int, int], ...]

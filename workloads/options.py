@@ -15,7 +15,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 from hearsay.workloads.errors import BadOption
 
 Setting: TypeAlias = int | str
-"""The value of an option as it is typed and stored: a whole number, or one of a few words."""
+"""The value of an option as users type it: an integer, or one of the option's allowed words."""
 
 Options = TypeVar("Options")
 
@@ -44,7 +44,7 @@ class Option:
 
     @property
     def range(self) -> str:
-        """Return the possible values in words."""
+        """Describe the allowed values, for example "1 to 1000" or "uniform, zipf, hot"."""
         if self.words:
             return ", ".join(self.words)
         return f"{self.least} to {self.most}"
@@ -57,7 +57,7 @@ def option(default: Any, meaning: str, *, least: int = 0, most: int = NUMBER_MAX
 
 @lru_cache
 def options_of(value: Hashable) -> tuple[Option, ...]:
-    """Return the options that the fields of ``value`` define, with its values as the defaults."""
+    """Return an ``Option`` for each field of the dataclass ``value``, defaulting to its value."""
     return tuple(
         Option(
             name=_name(one.name),
@@ -85,7 +85,7 @@ def with_settings(value: Options, settings: Mapping[str, Setting]) -> Options:
 
 
 def checked(one: Option, setting: Setting) -> Setting:
-    """Return ``setting`` if the option allows it, as a number if it is one.  Raises BadOption."""
+    """Return ``setting``, as an integer if the option is numeric. Raises BadOption if invalid."""
     if one.words:
         if setting in one.words:
             return setting
@@ -100,7 +100,7 @@ def checked(one: Option, setting: Setting) -> Setting:
 
 
 def settings_of(texts: Iterable[str], known: Iterable[Option], what: str) -> dict[str, Setting]:
-    """Parse ``texts`` such as "keys-active=3"; ``what`` is the name of whatever has these options.
+    """Parse ``texts`` such as "keys-active=3"; ``what`` names the workload in error messages.
 
     Raises:
         BadOption: A text is not NAME=VALUE, names an unknown or repeated option, or its value is

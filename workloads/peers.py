@@ -1,7 +1,8 @@
-"""The names that other tools have for the same tests, and what these tests demand by default.
+"""Map the test names of other tools, such as Jepsen and Maelstrom, to our workloads and options.
 
-A history from another tool is judged as that tool would judge it. A history from Hearsay is judged
-by the options of its run. The options and ``--initial`` of ``hearsay check`` override both.
+A history from another tool is judged as that tool would judge it, and one from Hearsay by the
+options of its run. In both cases, workload options and ``--initial`` given to ``hearsay check``
+take precedence.
 """
 
 from __future__ import annotations
@@ -60,8 +61,10 @@ PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
         "txn-rw-register": PeerTest("wr"),
     }
 )
-"""The tests by the names that other tools use.  If we use the same name, the other tool's meaning
-applies only to files of other tools."""
+"""The tests of other tools, by their names there.
+
+If one of our workloads has the same name, the entry applies only to other tools' histories.
+"""
 
 
 def meant_by(name: str, *, theirs: bool) -> PeerTest:

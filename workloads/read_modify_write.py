@@ -35,10 +35,10 @@ class LoopOptions(KeyOptions):
 
 @dataclass(frozen=True, slots=True)
 class Loops:
-    """Loops of a read and swaps: a process that has seen a value swaps before it reads again.
+    """Generates read-modify-write loops: a read, then compare-and-sets until one succeeds.
 
-    ``begin`` makes the reads that begin loops.  ``seen`` has, for each process within its loop, the
-    register and the value seen there.  Swaps are numbered from 1, and each writes its number.
+    ``begin`` generates the reads. ``seen`` has a (process, key, value seen) triple for each loop
+    that needs a swap next. ``swaps`` counts the swaps so far; the n-th swap writes n.
     """
 
     begin: Generator

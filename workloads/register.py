@@ -35,7 +35,7 @@ class RegisterOptions(MixOptions):
 
 
 def register_call(options: RegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return the next call on a key, as ``MakeCall`` does; the n-th call can only write n."""
+    """Return a random read, write or compare-and-set. The n-th call on a key writes n, if any."""
     del process
     kind = number % 100
     if kind < options.reads_percent:

@@ -50,7 +50,7 @@ class SequentialOptions:
 
 @dataclass(frozen=True, slots=True)
 class Trail:
-    """The group that a worker is writing; ``written`` of its registers are acknowledged."""
+    """A worker's progress in a group of registers; ``written`` counts its acknowledged writes."""
 
     group: int
     written: int = 0

@@ -40,7 +40,7 @@ STORE = ""
 """The name of the one store that all transactions use."""
 
 SPOILT: Final = "spoilt"
-"""A key that never holds anything: a transaction that appends to it is refused."""
+"""A special key: appending to it makes the store refuse the whole transaction."""
 
 _LOW: Final = 2**32 - 1
 
@@ -50,11 +50,11 @@ class Extent(Enum):
 
     WHOLE = "whole"
     PARTIAL = "partial"
-    """A value without a known write was written by somebody else."""
+    """Some writes are missing, so a read may see a value that no recorded operation wrote."""
 
 
 MakeWrite: TypeAlias = Callable[[str, int], Micro]
-"""Makes a write to a key from a number that no other write to that key gets."""
+"""Builds a write step from a key and a value that is unique for that key."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,7 +85,8 @@ class TxnOptions:
 class TxnWorkload:
     """A workload of transactions (see ``hearsay.workloads.base.Workload``).
 
-    ``write`` makes its writes.  ``name`` also tells ``TransactionChecker`` the kind of history.
+    ``write`` builds each write step (``Append`` or ``Write``). ``name`` is also passed to
+    ``TransactionChecker`` as the kind of history.
     """
 
     name: str

@@ -1,4 +1,4 @@
-"""Run a node: the only code that obeys a ``Ready``, in live and simulated runs alike."""
+"""Run a node by carrying out its effects (``Ready``), in both live and simulated runs."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ INBOX_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class Host:
-    """The runner of one life of a node, from ``start`` to a crash, ``finish`` or ``stop``.
+    """Runs one incarnation of a node, from ``start`` until a crash, ``finish`` or ``stop``.
 
     1. Effects are obeyed strictly in the order of ``Ready.effects``.
     2. Group commit: messages that arrive while a write is being synced are processed together
@@ -107,10 +107,10 @@ class Host:
         self._run(now)
 
     def finish(self, on_finished: Callable[[], None]) -> None:
-        """Stop the node as soon as everything that it has begun is done, and call ``on_finished``.
+        """Stop the node gracefully, after its pending work is done, and then call ``on_finished``.
 
-        It accepts nothing new from now on. The write under way reaches the disk, committed entries
-        are applied in order and without a gap, and clients get the answers that follow from that.
+        New messages are dropped from now on. The write in progress reaches the disk, committed
+        entries are applied in order, and their clients are answered.
         """
         self._on_finished = on_finished
         if self._node is None:
@@ -125,7 +125,7 @@ class Host:
     # --- the loop --------------------------------------------------------------
 
     def _has_room(self, message: Message) -> bool:
-        """Return whether ``message`` may wait for the disk, and if so, count its bytes."""
+        """Return whether ``message`` fits in the inbox, and if so, add its size to the total."""
         held, size = self._arrived_bytes, bytes_held(message)
         fits = held == 0 or size == 0 or held + size <= self._inbox_bytes_max
         if not fits or len(self._arrived) >= self._inbox_max:
@@ -198,7 +198,7 @@ class Host:
                 self._clock.wake_at(ready.wake_at, self._wake)
 
     def _take_in(self, node: Node, now: Nanos) -> None:
-        """Give the node the messages that wait, and the tick that is due."""
+        """Pass the queued messages to the node, then call its ``tick`` if the timer has fired."""
         if self._arrived:
             arrived, self._arrived = self._arrived, []
             self._arrived_bytes = 0

@@ -16,10 +16,10 @@ from hearsay.system_under_test.names import Nanos
 
 
 class DamagedStorage(Exception):
-    """Durable state fails its checksums; a node that served from it would forget its promises.
+    """The state on disk fails its checksums, so the node may have lost votes or entries.
 
     Attributes:
-        sound: The state up to the damage.
+        sound: The state that was read before the damaged part.
     """
 
     def __init__(self, problem: str, sound: DurableState) -> None:
@@ -66,7 +66,8 @@ class Storage(Protocol):
         is never called and the node stops, because a failed fsync must not be retried.
 
         Raises:
-            SyncFailed: The error is known immediately. Some storages report it in other ways.
+            SyncFailed: The write failed during this call. Later failures are reported in other
+                ways.
         """
 
 

@@ -1,4 +1,4 @@
-"""A child process that reports when it is ready and that ends when we do."""
+"""Run a child process that reports when it is ready and is killed when its parent ends."""
 
 from __future__ import annotations
 
@@ -41,10 +41,10 @@ class Death:
 class ChildProcess:
     """A process that runs ``python -m module arguments --parent PID``, where PID is this process.
 
-    It can be started again whenever it is not running. It has a session of its own, so that Ctrl-C
-    in our terminal does not reach it. Its stderr is appended to ``log``. Processes that it starts
-    are paused and killed with it. Start it from a long-lived thread, such as the main one: the
-    kernel kills the process when that thread ends (see ``die_with_parent``).
+    It can be started again whenever it is not running. It runs in its own session, so that Ctrl-C
+    in our terminal does not reach it. Its stderr is appended to ``log``. Its descendants are paused
+    and killed with it. Start it from a long-lived thread, such as the main one: the kernel kills
+    the process when that thread ends (see ``die_with_parent``).
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class ChildProcess:
     ) -> None:
         """Prepare the process without starting it.
 
-        ``obeys`` says that it accepts commands on its standard input (see ``tell``).
+        If ``obeys`` is true, the process accepts commands on its standard input (see ``tell``).
         """
         self.name: Final = name
         self._command = (sys.executable, "-P", "-m", module, *arguments)
@@ -97,7 +97,7 @@ class ChildProcess:
         return self._process.pid
 
     async def start(self, *more: str) -> dict[str, Any]:
-        """Start the process and wait until it serves; return the fields of its ready line.
+        """Start the process; wait for the JSON line that says it is ready, and return its fields.
 
         ``more`` are arguments for this start only. If the process is already running, do nothing
         and return an empty dictionary.
@@ -145,10 +145,10 @@ class ChildProcess:
         return said
 
     async def tell(self, command: object) -> dict[str, Any]:
-        """Send ``command`` to the process; return its answer once it has obeyed.
+        """Send ``command`` to the process; return its answer once it has executed the command.
 
-        If the process is paused, return an empty dictionary immediately: it will obey before it
-        does anything else.
+        If the process is paused, return an empty dictionary immediately. The process executes the
+        command first thing when it resumes.
 
         Raises:
             ProcessFailed: It is not running, or ended before it answered.
@@ -268,7 +268,7 @@ class ChildProcess:
             self._on_death(Death(self.name, status, self._last_log_lines()))
 
     async def _ended(self) -> None:
-        """Wait until the process started last, if any, is reaped and its death reported."""
+        """Wait until the latest process, if any, has exited and its exit has been handled."""
         if self._watch is not None:
             await asyncio.shield(self._watch)  # A cancelled caller must not cancel the watch.
 
@@ -283,7 +283,7 @@ class ChildProcess:
 
 
 def describe(status: int) -> str:
-    """Describe an exit status as ``subprocess`` reports it: negative for a signal."""
+    """Describe an exit status in words; as in ``subprocess``, a negative status is a signal."""
     if status >= 0:
         return f"ended with exit code {status}"
     return f"was killed by {signal.Signals(-status).name}"

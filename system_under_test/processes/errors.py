@@ -1,4 +1,4 @@
-"""Exit codes of our processes, and the errors that processes on this machine can cause."""
+"""The exit codes of Hearsay's child processes, and the errors from running real processes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class LiveError(Exception):
 
 
 class ProcessFailed(LiveError):
-    """A process that we started did not do what it was started for."""
+    """A child process failed: for example, it ended early or did not react to a signal."""
 
 
 class NotReady(ProcessFailed):

@@ -2,8 +2,8 @@
 
     accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
 
-Any user may ask the kernel for the inode. Only root and the user of the process may ask which
-process has it open.
+Any user may ask the kernel for the inode. Only root and a process's owner may see which inodes that
+process has open.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _ANY_COOKIE: Final = b"\xff" * 8
 _HEADER: Final = struct.Struct("=IHHII")
 """Length, type, flags, sequence, port: the beginning of every netlink message."""
 _INODE_AT: Final = _HEADER.size + 68
-"""The place of the inode in an answer: the last field of the structure inet_diag_msg."""
+"""The byte offset of the inode in a netlink answer: the last field of ``inet_diag_msg``."""
 
 
 class Openers:
@@ -38,12 +38,12 @@ class Openers:
     """
 
     def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:
-        """Remember ``roots``, which returns the first process of each node that runs."""
+        """Store ``roots``, a callback that maps each running node to its top process's PID."""
         self._roots = roots
         self._known: dict[tree.TreeProcess, str] = {}
 
     def __call__(self, accepted: socket.socket) -> str | None:
-        """Return the node that opened a connection on loopback; ``None`` if it is none of them.
+        """Return the node that opened a loopback connection, or ``None`` if no node did.
 
         ``accepted`` is our end of the connection.
         """
@@ -67,7 +67,7 @@ class Openers:
 
 
 def _has_open(pid: int, link: str) -> bool:
-    """Return whether process ``pid`` has the file open that /proc shows as ``link``."""
+    """Return whether a descriptor in /proc/PID/fd points to ``link``, such as "socket:[4711]"."""
     with suppress(OSError):  # The process, or one of its files, is gone meanwhile.
         return read_as_owner(tree.PROC / str(pid), lambda process: _holds(process, link))
     return False

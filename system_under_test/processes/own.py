@@ -1,4 +1,4 @@
-"""Functions for our own processes: end with the parent, report, and react to signals."""
+"""Helpers for Hearsay's child processes: die with the parent, report readiness, handle signals."""
 
 from __future__ import annotations
 
@@ -25,12 +25,11 @@ PARENT_HELP: Final = "process ID of the parent; end when the parent ends"
 def die_with_parent(parent: int) -> None:
     """Ask the kernel to kill this process when process ``parent``, which started it, ends.
 
-    The signal is SIGKILL, because a stopped process reacts to no other. To the kernel the parent is
-    the thread that started us, so a process that passes ``--parent`` must start us from a
-    long-lived thread.
+    The signal is SIGKILL, because it also ends a stopped process. The kernel sends it when the
+    *thread* that started us ends, so the parent must start us from a long-lived thread.
 
     Raises:
-        LiveError: It cannot be arranged, or ``parent`` is gone already.
+        LiveError: The ``prctl`` call failed, or ``parent`` has already ended.
     """
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL)) != 0:
@@ -40,16 +39,16 @@ def die_with_parent(parent: int) -> None:
 
 
 def adopt_orphans() -> None:
-    """Make this process the parent of all its descendants whose own parent ends.
+    """Make this process a subreaper, so that its orphaned descendants become its children.
 
-    So daemons that it starts can still be found, paused and killed with it. This still holds when
-    the process runs another program (exec).
+    Daemons that it starts can then still be found, paused and killed with it. The setting survives
+    ``exec``.
     """
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1)
 
 
 def say_ready(**fields: object) -> None:
-    """Print one JSON line on stdout that says that this process serves now."""
+    """Tell the parent that this process is ready, by printing ``fields`` as a JSON line."""
     sys.stdout.write(msgspec.json.encode({"ready": True, **fields}).decode() + "\n")
     sys.stdout.flush()
 

@@ -1,7 +1,7 @@
 """Let root read the /proc files of another user's process, by acting as that user.
 
-Root in a container usually lacks the capability to trace other users' processes, and so may not see
-their files and variables in /proc.  Their owner may.
+Root in a container usually lacks the capability to trace other users' processes, and so cannot see
+their open files and environment in /proc. The user who owns a process can.
 """
 
 from __future__ import annotations

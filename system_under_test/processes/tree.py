@@ -30,8 +30,8 @@ _STOPPED: Final = _ENDED | frozenset("Tt")
 class TreeProcess:
     """One process of a tree.
 
-    ``started``, in clock ticks since the machine booted, distinguishes it from a later process with
-    the same number.
+    ``started`` is its start time in clock ticks since boot. This distinguishes it from a later
+    process that reuses the PID.
     """
 
     pid: int
@@ -62,13 +62,13 @@ def living(root: int) -> tuple[TreeProcess, ...]:
 
 
 def stop(root: int) -> tuple[TreeProcess, ...]:
-    """Stop ``root`` and its descendants (SIGSTOP); return them when no thread of theirs runs.
+    """Stop ``root`` and its descendants (SIGSTOP); return them once all threads have stopped.
 
-    A process that is started meanwhile is not missed: the function looks again until all processes
-    it sees have stopped, and a stopped process starts no others.
+    A child forked in the meantime is not missed: the tree is scanned repeatedly until every process
+    in it has stopped.
 
     Raises:
-        ProcessFailed: One of them does not stop, or is not ours to stop.
+        ProcessFailed: One of them does not stop, or we lack permission to signal it.
     """
     running: list[TreeProcess] = []
     for _ in range(LOOKS_MAX):
@@ -85,7 +85,7 @@ def kill(root: int) -> None:
     """End ``root`` and its descendants (SIGKILL); return when none of them is left.
 
     Raises:
-        ProcessFailed: One of them survives, or is not ours to kill.
+        ProcessFailed: One of them survives, or we lack permission to signal it.
     """
     try:
         members = stop(root)  # A stopped process starts no children that we would miss.
@@ -110,7 +110,7 @@ def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
     """Send a signal to those of ``members`` that still live.
 
     Raises:
-        ProcessFailed: One of them is not ours to signal.
+        ProcessFailed: We lack permission to signal one of them.
     """
     for member in members:
         if lives(member):

@@ -2,9 +2,9 @@
 
 Laws that every generator keeps:
 
-1. ``next`` and ``update`` depend only on their arguments: asked twice, a generator answers the
-   same.  The caller continues with the generator that is returned.
-2. ``Invoke`` names a process of ``context.free``.
+1. ``next`` and ``update`` are pure: the same arguments give the same result. Both return the
+   successor generator, which the caller uses from then on.
+2. If ``next`` returns an ``Invoke``, its process is one of ``context.free``.
 3. ``Exhausted`` is final. ``Pending`` is not: it lasts until a call completes or its time ``until``
    is reached.
 
@@ -26,11 +26,11 @@ BACKLOG_INTERVALS_MAX: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """The facts that a generator may know when it is asked.
+    """The state of the run that is passed to a generator's ``next``.
 
-    ``free`` has the processes without a call in flight, the longest idle first.  A *worker* is one
-    of the ``concurrency`` clients; it retires its process for a new one after an indeterminate
-    outcome.  A process belongs to the worker ``process % concurrency``.
+    ``free`` lists the processes without a call in flight, longest idle first. There are
+    ``concurrency`` clients, called *workers*. After an indeterminate outcome, a worker replaces its
+    process with a new one. A process belongs to the worker ``process % concurrency``.
     """
 
     now: Nanos
@@ -147,7 +147,7 @@ class Limit:
 
 @dataclass(frozen=True, slots=True)
 class TimeLimit:
-    """Ends ``inner`` when ``duration`` nanoseconds have passed since it was first asked."""
+    """Ends ``inner`` once ``duration`` nanoseconds have passed since the first call of ``next``."""
 
     duration: Nanos
     inner: Generator
@@ -170,13 +170,12 @@ class TimeLimit:
 class Stagger:
     """Makes one call per ``interval`` nanoseconds on average, over all processes together.
 
-    The gaps are uniform in [0, 2 ``interval``) and counted from when the last call was due, so that
-    calling ``next`` late does not lower the rate.  Calls that had to wait for a free process are
-    made up later, but only up to ``BACKLOG_INTERVALS_MAX`` intervals: more would cause an unwanted
-    burst.
+    The gaps are uniform in [0, 2 * ``interval``). Each is counted from when the previous call was
+    due, so calling ``next`` late does not lower the rate. After a stall the generator catches up,
+    but by at most ``BACKLOG_INTERVALS_MAX`` intervals, to avoid a flood of calls.
 
-    If ``burst`` is above 1, that many calls on average begin together, and the gaps between such
-    groups are that many times as long.  Then calls overlap however fast the system answers.
+    If ``burst`` is above 1, calls start together in groups of that average size, with
+    proportionally longer gaps between groups. Calls then overlap even if the system is very fast.
     """
 
     interval: Nanos
@@ -255,10 +254,10 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class EachWorker:
-    """Gives every worker a copy of ``original``, whose calls that worker alone makes.
+    """Runs a separate copy of ``original`` on every worker.
 
-    If the process of a worker is retired, its next process continues with the copy.  A copy knows
-    of no worker but its own.
+    When a worker's process is replaced, the new process continues with the same copy. Each copy
+    gets a context that contains only its own worker.
     """
 
     original: Generator

@@ -30,7 +30,7 @@ from hearsay.workloads.generators.base import (
 
 @dataclass(frozen=True, slots=True)
 class Sleep:
-    """Makes no call for ``duration`` nanoseconds after it is first asked: a pause in ``Phases``."""
+    """Pauses for ``duration`` nanoseconds from the first call of ``next``, as in ``Phases``."""
 
     duration: Nanos
     until: Nanos | None = None
@@ -129,9 +129,9 @@ class FlipFlop:
 
 @dataclass(frozen=True, slots=True)
 class CycleTimes:
-    """Runs the generators in turn, each for its number of nanoseconds, and then begins again.
+    """Cycles through ``parts``, (nanoseconds, generator) pairs, running each for its duration.
 
-    A call may complete in the time of another generator, so all are told of every completion.
+    A call may complete during another generator's turn, so all generators get every completion.
     """
 
     parts: tuple[tuple[Nanos, Generator], ...]
@@ -184,7 +184,7 @@ class ProcessLimit:
 
 @dataclass(frozen=True, slots=True)
 class UntilOk:
-    """Makes calls of ``inner`` until one of them is answered; calls then in flight go on."""
+    """Makes the calls of ``inner`` until one succeeds; calls still in flight are not cancelled."""
 
     inner: Generator
     answered: bool = False
@@ -205,11 +205,11 @@ class UntilOk:
 
 @dataclass(frozen=True, slots=True)
 class EachProcess:
-    """Gives every process its own copy of ``original``, including successors of retired ones."""
+    """Runs a separate copy of ``original`` on every process; a new process starts afresh."""
 
     original: Generator
     copies: tuple[tuple[ProcessId, Generator], ...] = ()
-    """The copy of each worker's latest process, in the order of first use."""
+    """A (process, generator) pair for each worker's latest process, in order of first use."""
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         copies = dict(self.copies)
@@ -294,7 +294,7 @@ class Reserve:
         return self._with(inners, self.workers)
 
     def _ranges(self, workers: int) -> list[tuple[int, int]]:
-        """Return the first worker of each part, and how many workers it has."""
+        """Return (first worker, number of workers) for each of ``parts``, and then for ``rest``."""
         bounds = [0]
         for count, _ in self.parts:
             bounds.append(bounds[-1] + count)
@@ -309,7 +309,7 @@ class Reserve:
 
 LAST_READS: Final = 3
 LAST_READS_APART: Final = Nanos(300_000_000)
-"""Nanoseconds between two of the last reads, so that nodes that are behind can catch up."""
+"""The pause between final reads, in nanoseconds, so that lagging nodes can catch up."""
 
 
 def each_when_settled(reads: Sequence[Call]) -> Generator:
@@ -324,7 +324,7 @@ def each_when_settled(reads: Sequence[Call]) -> Generator:
 
 
 def on_workers(count: int, inner: Generator) -> Reserve:
-    """Return ``inner`` for the first ``count`` workers alone; the others stay idle."""
+    """Return a generator that runs ``inner`` on the first ``count`` workers; the rest stay idle."""
     return Reserve(((count, inner),), Phases(()))
 
 

@@ -1,9 +1,8 @@
-"""Random numbers as values, so that a generator can be asked twice.
+"""Random numbers with immutable state, so that generators can be pure.
 
-A ``random.Random`` inside a generator would change on every call of ``next``, so asking twice would
-give different answers.  SplitMix64 (Steele, Lea & Flood 2014) needs 64 bits of state, which fit in
-an immutable integer, and only whole-number arithmetic, so that a seed means the same on every
-machine.
+A ``random.Random`` inside a generator would change on every call of ``next``, so the same call
+could give different results. SplitMix64 (Steele, Lea & Flood 2014) keeps its state in one 64-bit
+integer. It uses only integer arithmetic, so a seed gives the same numbers on every machine.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from dataclasses import fields, is_dataclass, replace
 from typing import Any, Final, NewType
 
 Draws = NewType("Draws", int)
-"""The state of a stream: 0 .. 2**64 - 1."""
+"""The state of a stream of random numbers: an integer in 0 .. 2**64 - 1."""
 
 _MASK: Final = 2**64 - 1
 _GAMMA: Final = 0x9E3779B97F4A7C15
@@ -25,7 +24,7 @@ def draws_from(rng: random.Random) -> Draws:
 
 
 def draw(draws: Draws) -> tuple[int, Draws]:
-    """Return a number, uniform in 0 .. 2**64 - 1, and the stream that follows it."""
+    """Return a random number, uniform in 0 .. 2**64 - 1, and the stream's next state."""
     state = (draws + _GAMMA) & _MASK
     mixed = ((state ^ (state >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mixed = ((mixed ^ (mixed >> 27)) * 0x94D049BB133111EB) & _MASK

@@ -30,10 +30,11 @@ class ScriptedCall:
 
 @dataclass(frozen=True, slots=True)
 class Scripted:
-    """Makes these calls in the order of time, and is pending for ever afterwards.
+    """Makes each of ``calls``, which are sorted by time, when it is due; then stays pending.
 
-    It is never exhausted: the run goes on to its end, as there may be faults after the last call.
-    The calls before ``position`` were made, except the ``overdue`` ones, whose workers are busy.
+    It is never exhausted, so that the run continues through any faults after the last call.
+    ``position`` is the index of the next call. ``overdue`` holds earlier calls that still wait for
+    their worker to become free.
     """
 
     calls: tuple[ScriptedCall, ...]
@@ -65,11 +66,11 @@ class Scripted:
 def script_of(
     events: Iterable[Event], concurrency: int, *, after_answers: bool = False
 ) -> tuple[ScriptedCall, ...]:
-    """Return all calls that the journal ``events`` of a run records, final reads included.
+    """Return a script of all calls in a run's journal ``events``, final reads included.
 
-    ``concurrency`` is the number of workers.  A call may have been made because of an answer at the
-    same instant.  If ``after_answers``, such a call is moved a nanosecond later, so that it comes
-    after that answer.
+    ``concurrency`` is the number of workers. If ``after_answers`` is true, a call with the same
+    timestamp as the preceding completion is delayed by one nanosecond. The completion may have
+    caused the call, so a replay must keep that order.
     """
     calls: list[ScriptedCall] = []
     answered: Nanos | None = None

@@ -36,8 +36,8 @@ def simulate(
 ) -> list[SimulatedCall]:
     """Return the calls that ``generator`` makes until it is exhausted, in order of completion.
 
-    As the driver does, this takes completions before it makes new calls, and retires a process
-    after an indeterminate outcome.  No call is made after ``calls_max`` calls, but those in flight
+    Like the real driver, this handles completions before making new calls, and replaces a process
+    after an indeterminate outcome. It starts at most ``calls_max`` calls, and lets them all
     complete.
     """
     now = Nanos(0)

@@ -1,6 +1,6 @@
 """The decisions about clients' requests: admission, writes, transactions and reads.
 
-They are part of ``rules``, which says how decisions are made and overridden.
+``Rules`` inherits these methods; the module ``rules`` explains how mutants override them.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from hearsay.system_under_test.names import PPM, Nanos, NodeId
 
 
 class ClientRules:
-    """The correct decisions about what clients ask for."""
+    """The correct (bug-free) decisions about clients' requests."""
 
     # --- flow control ----------------------------------------------------------
 
@@ -53,8 +53,8 @@ class ClientRules:
     def is_repeat(self, sequence: int, newest: int) -> bool:
         """Return whether the request numbered ``sequence`` is a repeat.
 
-        ``newest`` is the highest number seen from its client, whose numbers only grow (Ongaro 2014,
-        6.3).
+        ``newest`` is the highest sequence number seen from the same client. Each client numbers its
+        requests in increasing order (Ongaro 2014, 6.3).
         """
         return sequence <= newest
 
@@ -68,8 +68,8 @@ class ClientRules:
     def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
         """Return the answer to a client whose entry was not committed when our leadership ended.
 
-        Nobody knows whether others will commit it (Ongaro 2014, 6.3). ``None``: keep the client
-        waiting.
+        The answer is ``Lost``, because a later leader may still commit the entry (Ongaro 2014,
+        6.3). An override may return ``None`` to keep the client waiting.
         """
         del position
         return Lost("leadership ended before the entry was committed")
@@ -101,19 +101,21 @@ class ClientRules:
         return value
 
     def changes_of_refused(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
-        """Return the changes that a refused transaction keeps: none, as transactions are atomic."""
+        """Return which ``changes`` survive when their transaction is refused: none (atomicity)."""
         del changes
         return {}
 
     def reads_applied_state(self, consistency: Consistency) -> bool:
-        """Return whether any node may serve such a read from what it has applied
-        (PROTOCOL rule 9)."""
+        """Return whether any node may answer a read with ``consistency`` from its local state.
+
+        See PROTOCOL rule 9.
+        """
         return consistency is Consistency.LOCAL
 
     def may_use_lease(self, consistency: Consistency) -> bool:
-        """Return whether a read may rely on clocks.
+        """Return whether a read may rely on the leader's lease, and therefore on clocks.
 
-        Only reads that asked for it may (PROTOCOL rule 9).
+        Only a read that asked for ``Consistency.LEASE`` may (PROTOCOL rule 9).
         """
         return consistency is Consistency.LEASE
 
@@ -126,7 +128,7 @@ class ClientRules:
         return now
 
     def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
-        """Return the length of a lease that is based on a promise of ``promise`` nanoseconds.
+        """Return how long a lease lasts if followers withhold their votes for ``promise`` ns.
 
         The lease must expire before the followers' promises do, even if their clocks are faster by
         the maximum drift: lease * (1 + drift) < promise (Ongaro 2014, 6.4.1).
@@ -157,7 +159,5 @@ class ClientRules:
         return True
 
     def is_confirmation(self, answer: Message, term: Term) -> bool:
-        """Return whether the node that sent ``answer`` was in the leader's term when it answered
-        (PROTOCOL D7).
-        """
+        """Return whether the sender of ``answer`` was in the leader's ``term`` (PROTOCOL D7)."""
         return answer.term == term

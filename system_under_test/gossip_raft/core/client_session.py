@@ -1,6 +1,7 @@
-"""The client's side of the protocol, as a pure machine that runs one operation at a time.
+"""The client's side of the protocol: a state machine without I/O, one operation at a time.
 
-It guarantees the following laws, on which the checking of histories relies:
+A *transmission* is one attempt to send an operation's request. Its *fate* is unknown until a reply
+or the transport shows whether it was executed. Checkers rely on these laws:
 
 1.  ``CallAnswered`` carries a definite answer to the current operation, given to one of its
     transmissions and received before the operation's deadline.
@@ -15,10 +16,10 @@ It guarantees the following laws, on which the checking of histories relies:
     it once (Ongaro 2014, 6.3). Each has a fresh ``RequestId``, so that its answer is not taken for
     another's.
 6.  A definite answer ends the operation, even if it belongs to an earlier transmission. A late
-    refusal settles that transmission's fate and nothing else.
+    refusal only shows that the refused transmission was not executed.
 7.  Answers are ignored from the deadline on.
 8.  Every transmission states how much time the operation has left when it is sent.
-9.  A reply that does not fit the question is not an answer: the fate stays unknown.
+9.  A reply of the wrong type or shape for its request is ignored: the fate stays unknown.
 
 Law 2 relies on a transport that does not repeat *requests* (gRPC does not): if a request arrived
 twice, one copy could be executed and the other refused. Replies may be lost, late, repeated and
@@ -70,8 +71,10 @@ class Execute:
 
 
 Request: TypeAlias = Execute | ReadKeys | ReadLog
-"""The requests of clients. ``ReadKeys`` is answered with ``Values``, and ``ReadLog``, by any
-node, with ``LogEntries``."""
+"""The requests that a client can make.
+
+The reply to ``ReadKeys`` is ``Values``. Any node answers ``ReadLog``, with ``LogEntries``.
+"""
 
 Body: TypeAlias = PutEntries | ReadKeys | ReadLog
 
@@ -80,8 +83,8 @@ Body: TypeAlias = PutEntries | ReadKeys | ReadLog
 class Transmit:
     """An effect: send ``message`` once, to its target.
 
-    The transport reports what it learns about it: a reply (``receive``), that it certainly never
-    left (``undelivered``), or that the connection broke (``unknown_fate``).
+    The transport must then call one method of the session: ``receive`` for a reply, ``undelivered``
+    if the message was certainly never sent, or ``unknown_fate`` if the connection broke.
     """
 
     message: Message
@@ -121,7 +124,7 @@ SessionEffect: TypeAlias = Transmit | WakeAt | Ending
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SessionTimeouts:
-    """The times that a session waits, in nanoseconds.
+    """The timeouts and retry delays of a session, in nanoseconds.
 
     ``attempt`` limits the wait for one transmission, ``operation`` the whole operation. After
     attempts that were refused the session pauses, at first for ``backoff_min``, then twice as long
@@ -156,8 +159,9 @@ class Retries(Enum):
 class ClientPolicy:
     """The policy that says how a client retries, and which node it asks first.
 
-    If it ``roams``, each operation begins at the next node in turn. If it ``follows``, each begins
-    at the node that answered the previous operation, normally the leader.
+    If ``roams`` is true, the client starts each operation at the next node, round-robin. If
+    ``follows`` is true, it starts at the node that answered the last operation, normally the
+    leader.
     """
 
     retries: Retries = Retries.EXACTLY_ONCE
@@ -166,15 +170,15 @@ class ClientPolicy:
 
 
 CAREFUL: Final = ClientPolicy()
-"""The policy outside tests: requests are repeated until they are answered."""
+"""The default policy: a request is retried until it is answered or its deadline passes."""
 
 
 class ClientSession:
-    """The session of one client, which is one process of the history for its whole life.
+    """The session of one client. It corresponds to exactly one process in the history.
 
-    Every operation begins at ``contact``, even if the leader is known: a client that moved to the
-    leader for good would never ask a node that wrongly believes that it leads. Clients that roam or
-    follow change their contact. The caller must obey effects in order.
+    Every operation is first sent to the node ``contact``, even if the leader is known. Otherwise
+    clients would never ask a node that wrongly believes it is the leader. ``policy`` can make the
+    contact change. The caller must carry out the returned effects in order.
     """
 
     def __init__(
@@ -285,7 +289,7 @@ class ClientSession:
         return self._hop(operation, self._after(operation.target), now)
 
     def unknown_fate(self, request: RequestId, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Note that the connection broke, perhaps after some of the request had left."""
+        """Note that the connection broke, so ``request`` may or may not have reached its node."""
         operation = self._operation
         if operation is None or request not in operation.sent:
             return ()
@@ -299,7 +303,7 @@ class ClientSession:
         return self._hop(operation, self._after(operation.target), now)
 
     def wake(self, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Do what is due by ``now``, if anything."""
+        """Handle the timeouts that have expired by ``now``: retry or end the operation."""
         operation = self._operation
         if operation is None:
             return ()
@@ -349,9 +353,10 @@ class ClientSession:
         return self._give_up(operation)
 
     def _hop(self, operation: _Operation, target: NodeId, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Try ``target`` immediately, or after a pause if there were as many hops as nodes.
+        """Send the request to ``target`` now, or back off first if it was redirected too often.
 
-        The pause prevents a busy loop between two nodes that each believe the other leads.
+        The limit is as many immediate retries (*hops*) in a row as there are nodes. It prevents a
+        busy loop between two nodes that each believe the other leads.
         """
         if operation.hops >= len(self._nodes):
             return self._back_off(operation, target, now)
@@ -384,10 +389,10 @@ class ClientSession:
 class _Operation:
     """The operation in progress.
 
-    ``unsettled`` has the transmissions that may have been executed as far as we know. ``lost`` says
-    that a leader accepted a transmission; no later refusal changes that. ``awaited`` is the latest
-    transmission while its attempt lasts, and ``None`` during a pause; ``target`` is then the next
-    node.
+    ``unsettled`` holds the IDs of the transmissions that may have been executed. ``lost`` is true
+    once a node has answered ``Lost``; no later refusal resets it. ``awaited`` is the ID of the
+    transmission whose reply we are waiting for. During a backoff it is ``None``, and ``target`` is
+    the node to try next.
     """
 
     body: Body
@@ -404,7 +409,7 @@ class _Operation:
 
 
 def _fits(question: Body, reply: Results | Values | LogEntries) -> bool:
-    """Return whether ``reply`` is an answer to ``question`` (law 9)."""
+    """Return whether ``reply`` has the right type and shape for ``question`` (law 9)."""
     match question, reply:
         case PutEntries(commands=commands), Results(results=results):
             return len(results) == len(commands)

@@ -1,4 +1,4 @@
-"""The configuration of one node, which it gets at start besides the state on its disk."""
+"""The settings that a node is started with."""
 
 from __future__ import annotations
 
@@ -17,10 +17,13 @@ REQUEST_TIMEOUT: Final = Nanos(500_000_000)
 PAYLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
 """The size limit of a request's commands, so that its log entry always fits in a message."""
 OPERATIONS_MAX: Final = 10_000
-"""The largest number of operations in a request. A node needs about 50 us for each, from arrival
-to answer, and handles no messages meanwhile. Ten times the limit would cause an election."""
+"""The maximum number of operations in one request.
+
+A node spends about 50 us on each operation and handles no messages meanwhile. A request ten times
+as large would block the leader long enough to cause an election.
+"""
 OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
-"""The limit on operations in progress. A request of maximum size leaves room for others."""
+"""The limit on uncommitted operations: one request of maximum size leaves room for others."""
 
 
 class Heartbeats(Enum):
@@ -48,41 +51,43 @@ class NodeConfig:
     Attributes:
         members: The voters with which the cluster began, in an order that all nodes agree on. A
             node that is not among them joins later.
-        election_timeout_min_ns: The time that a follower waits for news of its leader, and that a
-            leader keeps leading without contact with a majority. A node campaigns after a random
-            time between this and ``election_timeout_max_ns`` (PROTOCOL D6).
+        election_timeout_min_ns: The shortest election timeout. A follower without news of its
+            leader campaigns after a random time between this and ``election_timeout_max_ns``. A
+            leader steps down after this long without contact with a majority (PROTOCOL D6).
         heartbeat_interval_ns: Time between two rounds of gossip.
         fanout: Number of random peers that get each round (all peers, if there are fewer).
-        pull_wait_ns: The time for which a source may hold back an answer while it has no news.
-        commit_news_delay_ns: The time by which a source delays news of the commit point alone, so
-            that entries can travel with it.
-        entries_max: Number of entries in one answer to a pull.
-        batch_bytes_max: Approximate size of the entries in one answer to a pull, which always holds
-            at least one: a backlog must not outgrow what a message can hold.
-        request_timeout_ns: Time after which a request counts as lost, in addition to the time for
-            which its answer may be held back.
+        pull_wait_ns: The longest time that a sync source may keep a pull waiting while it has
+            nothing new to send (long polling).
+        commit_news_delay_ns: The time that a sync source waits before it answers a pull with only a
+            new commit point, in case new entries can be sent in the same answer.
+        entries_max: Maximum number of entries in one answer to a pull.
+        batch_bytes_max: Approximate limit on the size of the entries in one answer to a pull, so
+            that they fit in a message. A single entry is sent whatever its size.
+        request_timeout_ns: Time after which an unanswered request counts as lost. If the source may
+            keep a pull waiting, ``pull_wait_ns`` is added.
         clock_drift_max_ppm: The most that one node's clock may run faster than another's, in parts
             per million. Only lease reads depend on it.
         suspicion_intervals: A node is suspected to be down after this many heartbeat intervals
             without news of it, direct or through others.
         indirect_probes: Number of nodes that are asked to probe a suspected node before it counts
             as unreachable; with 0, suspicion is enough.
-        heartbeats: See ``Heartbeats``. Plain heartbeats need ``Shape.STAR``, because positions
-            would not travel up a chain.
+        heartbeats: See ``Heartbeats``. Plain heartbeats require ``Shape.STAR``, because they would
+            not relay the log positions of chained followers to the leader.
         shape: See ``Shape``.
-        children_max: The number of nodes that should pull from one node; ``None`` means any number.
-        depth_max: The most steps that a node should be from the leader; ``None`` means any number.
-        writes_waiting_max: Number of writes that a leader has appended and not yet answered.
-        reads_waiting_max: Number of reads that wait to be confirmed or applied.
-        uncommitted_bytes_max: Size of the entries that a leader has not yet committed.
-        uncommitted_operations_max: Number of commands, and steps of transactions, in those entries.
-        request_bytes_max: Size of the commands of one request.
-        inbox_max: Number of messages that wait while the disk is busy.
+        children_max: The most nodes that should pull from one node; ``None`` means no limit.
+        depth_max: The most hops between a node and the leader in a chain; ``None`` means no limit.
+        writes_waiting_max: Limit on the writes that a leader has appended but not yet answered.
+        reads_waiting_max: Limit on the reads that a leader has accepted but not yet answered.
+        uncommitted_bytes_max: Limit on the total size of a leader's uncommitted entries.
+        uncommitted_operations_max: Limit on the commands in a leader's uncommitted entries; each
+            step of a transaction counts as one.
+        request_bytes_max: Limit on the size of the commands in one request.
+        inbox_max: Limit on the incoming messages that are queued while the disk is busy.
         snapshot_entries_max: A snapshot is taken after this many applied entries.
         snapshot_bytes_max: A snapshot is also taken after about this many bytes of applied entries.
         log_keep: Number of entries before a snapshot that stay in the log, for followers that are
             slightly behind.
-        snapshot_chunk_bytes: Size of the part of a snapshot in one answer.
+        snapshot_chunk_bytes: Size of the chunks in which a snapshot is sent to another node.
 
     Raises:
         ValueError: A field is out of range; the message names field and value.

@@ -1,6 +1,7 @@
 """One-line descriptions of messages, events and state, for logs and golden transcripts.
 
-They are stable. Positions read ``term/index``, gossip records begin ``node:incarnation.counter``.
+The format is stable. A log position is printed as ``term/index``, and a gossip record starts with
+``node:incarnation.counter``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""All messages that cross a link, as closed unions of their bodies, named after the RPCs.
+"""All messages between nodes and clients: the envelope ``Message`` and a class for each body.
 
 Requests and replies are separate messages, matched by ``Message.request``. Either may be lost,
 delayed, repeated or reordered.
@@ -34,15 +34,14 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class GossipRecord(Struct, frozen=True):
-    """The state of ``node``, written by ``node`` alone and replaced only as a whole.
+    """The state that ``node`` gossips about itself. Other nodes pass it on but never edit it.
 
-    1. It states durable facts only: it leaves the node after they are on disk.
-    2. The record of a node with the greater (incarnation, counter) is the newer one. The
-       counter grows whenever the content changes.
-    3. ``term`` is the term that ``node`` was in when it wrote this. A leader counts ``last`` only
-       together with it (PROTOCOL rule 6).
-    4. ``unreachable`` lists the members that answered neither this node nor those it asked to probe
-       them.
+    1. A record is sent only after the state that it describes is on disk.
+    2. A greater (incarnation, counter) marks the newer of two records of the same node. The counter
+       grows whenever the content changes.
+    3. ``term`` is the node's term when it wrote the record. A leader counts the log position
+       ``last`` towards a commit only if ``term`` is the leader's own (PROTOCOL rule 6).
+    4. ``unreachable`` lists the members that answered neither direct nor indirect probes.
     """
 
     node: NodeId
@@ -60,8 +59,8 @@ class GossipRecord(Struct, frozen=True):
 class Digest(Struct, frozen=True, order=True):
     """A summary of a gossip record: its version, and the latest sign of life of its ``node``.
 
-    ``beat`` counts how often ``node`` has sent messages in this incarnation. A greater beat proves
-    that it is alive even if its record has not changed.
+    ``beat`` counts the batches of messages that ``node`` has sent in this incarnation. A growing
+    ``beat`` shows that the node is alive even if its record has not changed.
     """
 
     node: NodeId
@@ -76,8 +75,8 @@ class Digest(Struct, frozen=True, order=True):
 class Heartbeat(Struct, frozen=True):
     """HeartbeatRPC: carries gossip in its envelope (``Message``); the reply shows the link works.
 
-    ``probe`` names a node of which the sender has no news. The receiver asks that node, and sends
-    the asker a heartbeat if it answers (SWIM, DSN 2002, 3.1).
+    If ``probe`` is set, the sender suspects that node to be down. The receiver sends the suspect a
+    heartbeat and, if it gets an answer, sends one back to the sender (SWIM, DSN 2002, 3.1).
     """
 
     probe: NodeId | None = None
@@ -121,7 +120,9 @@ class PullEntries(Struct, frozen=True):
 
 
 class PulledEntries(Struct, frozen=True):
-    """The entries that follow ``previous``, perhaps none. The source holds exactly ``previous``.
+    """The answer to a pull: the entries after ``previous``, possibly none.
+
+    The source has checked that its log matches the position ``previous`` in term and index.
 
     ``last`` and ``commit`` are the end of the source's log and its commit point.
     """
@@ -135,9 +136,9 @@ class PulledEntries(Struct, frozen=True):
 class PullMismatch(Struct, frozen=True):
     """The answer of a source that does not hold the puller's last entry.
 
-    ``runs`` has the last position of every term in the source's log, ascending. From it the puller
-    finds the last entry that both hold. If that is below ``base``, the source has compacted it, and
-    the puller needs a snapshot.
+    ``runs`` lists the last position of each term in the source's log, ascending. The puller uses it
+    to find the last entry that both logs share. If that entry is before ``base``, the point up to
+    which the source has compacted its log, the puller needs a snapshot.
     """
 
     last: Position
@@ -148,8 +149,8 @@ class PullMismatch(Struct, frozen=True):
 class PullTooOld(Struct, frozen=True):
     """The answer of a source that has compacted the entries after the puller's last one.
 
-    ``last`` is the end of the source's log, ``snapshot`` the position of the snapshot to pull
-    instead.
+    ``last`` is the end of the source's log. ``snapshot`` is the position of the snapshot that the
+    puller should fetch instead.
     """
 
     last: Position
@@ -159,7 +160,7 @@ class PullTooOld(Struct, frozen=True):
 class PullSnapshot(Struct, frozen=True):
     """PullSnapshotRPC: asks for a part of the snapshot at ``position``, from byte ``offset`` on.
 
-    ``ORIGIN`` as position asks for whatever snapshot the source has.
+    If ``position`` is ``ORIGIN``, the source sends its newest snapshot.
     """
 
     position: Position
@@ -220,9 +221,9 @@ class Consistency(Enum):
 class PutEntries(Struct, frozen=True):
     """PutEntriesRPC: replicate ``commands`` as one entry, and answer when it is applied.
 
-    If ``acknowledge_to`` names an address, the answer goes there as ``AckEntries``, and the caller
-    gets ``Forwarded`` immediately. A follower then forwards the request to the leader it knows, but
-    never one that another node has forwarded.
+    If ``acknowledge_to`` is set, the result is sent to that address as ``AckEntries``, and the
+    caller immediately gets ``Forwarded``. A follower forwards such a request to the leader, unless
+    the request was already forwarded once.
     """
 
     session: Session
@@ -257,8 +258,8 @@ class GetStatus(Struct, frozen=True):
 class AddServer(Struct, frozen=True):
     """A request to add ``node``, which runs at ``address``, as a learner.
 
-    It is answered when that is committed. Once the learner has caught up, the leader makes it a
-    voter by itself.
+    The leader answers once the change is committed. When the learner has caught up, the leader
+    automatically promotes it to a voter.
     """
 
     node: NodeId
@@ -272,10 +273,10 @@ class RemoveServer(Struct, frozen=True):
 
 
 class TransferLeadership(Struct, frozen=True):
-    """A request to make ``target`` the leader, or the best prepared voter if there is no target.
+    """A request to make ``target`` the leader; ``None`` means the most up-to-date other voter.
 
-    The answer is ``Results`` once it leads, ``Unavailable`` if it was never asked to campaign or
-    another node leads instead, and ``Lost`` if nobody knows.
+    The answer is ``Results`` once the target leads. It is ``Unavailable`` if the target was never
+    asked to campaign or another node won, and ``Lost`` if the outcome is unknown.
     """
 
     target: NodeId | None
@@ -297,7 +298,7 @@ class Values(Struct, frozen=True):
 
 
 class LogEntries(Struct, frozen=True):
-    """The answer to ``ReadLog``: the raw entries still kept; ``compacted`` counts older ones."""
+    """The answer to ``ReadLog``. ``compacted`` counts the raw commands that are no longer kept."""
 
     entries: tuple[Entry, ...]
     applied: LogIndex
@@ -344,7 +345,7 @@ class Status(Struct, frozen=True, kw_only=True):
     membership: Membership
     suspected: tuple[NodeId, ...] = ()
     reachable: tuple[NodeId, ...] = ()
-    """The nodes that it has recently heard directly."""
+    """The peers from which this node has recently received a message."""
 
 
 class AckEntries(Struct, frozen=True):
@@ -386,15 +387,15 @@ HEARTBEAT_REPLY: Final = HeartbeatReply()
 class Message(Struct, frozen=True):
     """An envelope around a body.
 
-    1. ``request`` is chosen by the asker and unique for that source (nodes number from incarnation
-       * 2**32 + 1, in 64 bits). A reply repeats it.
+    1. ``request`` is an ID that the sender of a request chooses and never reuses; the reply carries
+       the same ID. A node's IDs start at incarnation * 2**32 + 1 and fit in 64 bits.
     2. ``term`` and ``gossip`` show the sender's durable state when the message left, even if the
        body was written earlier. Clients send term 0 and no gossip, and get no gossip.
-    3. ``gossip`` holds the sender's own record, and the other records that the target is not known
-       to have. ``digest`` begins with the digest of the sender's own record. A heartbeat has the
-       digests of the whole map; its answer has the newer digests, and always the digest of the
-       target's record.
-    4. ``hears`` says whether the sender has recently heard the target directly.
+    3. ``gossip`` holds the sender's own record, plus any records that the target may lack.
+       ``digest`` always starts with the digest of the sender's own record. A heartbeat adds the
+       digests of all other records. A heartbeat reply adds only those that are newer than the
+       target's, and the digest of the target's own record.
+    4. ``hears`` says whether the sender has recently received a message from the target.
     """
 
     source: str

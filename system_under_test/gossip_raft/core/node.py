@@ -1,4 +1,4 @@
-"""One consensus node: a pure machine that turns messages and time into a ``Ready``."""
+"""One consensus node, without I/O: it takes messages and clock ticks and returns effects."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ class Node:
 
     1. The host obeys each ``Ready`` in the order of its effects before it passes on other input,
        and calls ``persisted`` and ``apply`` where the effects say so.
-    2. The host calls ``take_ready`` again until one ``is_last``.
+    2. The host keeps calling ``take_ready`` until it gets a ``Ready`` whose ``is_last`` is true.
     3. ``now`` never goes back.
     4. After an ``InvariantViolation`` the node is unusable: none of its effects may be obeyed.
     """
@@ -136,7 +136,7 @@ class Node:
 
     @property
     def membership(self) -> Membership:
-        """Return the membership in force."""
+        """Return the current membership: the latest in the log, committed or not."""
         return self._state.membership
 
     @property
@@ -156,7 +156,7 @@ class Node:
 
     @property
     def recovering(self) -> bool:
-        """Return whether this node lost its disk and takes no part in decisions yet."""
+        """Return whether this node lost its disk and may not yet vote or count in quorums."""
         return self._state.recovering
 
     def disk_full(self, full: bool) -> None:
@@ -204,7 +204,7 @@ class Node:
     def apply(self, entry: Entry, *, stops: bool = False) -> None:
         """Execute a committed entry. The answers to clients are in the next ``Ready``.
 
-        ``stops`` says that the node is shutting down, and only finishes what it has begun.
+        ``stops`` is true if the node is shutting down and only finishing its pending work.
         """
         state = self._state
         assert entry.index == state.applied + 1 <= state.commit, f"applied out of order: {entry}"
@@ -276,7 +276,7 @@ class Node:
         self._puller.request()
 
     def _snapshot_is_due(self) -> bool:
-        """Return whether enough was applied since the last snapshot (Ongaro 2014, 5.1.2)."""
+        """Return whether enough entries were applied for a new snapshot (Ongaro 2014, 5.1.2)."""
         state, config = self._state, self._state.config
         since = LogIndex(0) if state.snapshot is None else state.snapshot.position.index
         until = state.rules.compaction_point(state.applied, state.log.last.index)
@@ -298,9 +298,9 @@ class Node:
     def _sealed(
         self, sends: list[tuple[str, RequestId, Body]], told: list[TraceEvent]
     ) -> tuple[Message, ...]:
-        """Return ``sends`` in envelopes that carry this node's state at departure.
+        """Turn each (target, request ID, body) into a ``Message`` with our current term and gossip.
 
-        The events that record what these messages reveal are added to ``told``.
+        Append trace events to ``told`` for the votes and the log position that the messages reveal.
         """
         state, peers = self._state, self._gossip.peers
         own, term = state.id, state.term
@@ -344,7 +344,7 @@ class Node:
         )
 
     def _hear(self, message: Message) -> None:
-        """Learn from the envelope of a peer's message, whatever its body."""
+        """Handle the term and the gossip in a peer's message, regardless of its body."""
         state, rules = self._state, self._state.rules
         # Terms come first: nothing else may be judged by an old term (D8.4).
         seen = rules.highest_term_seen(message)

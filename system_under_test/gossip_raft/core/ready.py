@@ -30,9 +30,9 @@ class Record(Struct, frozen=True):
 class Persist:
     """An effect: make all of this survive a power loss, atomically, before the next effect.
 
-    The order is: drop entries from ``truncate_from`` on, replace the snapshot, drop the entries up
-    to ``compact_to``, which is the log's new base, append ``entries``, replace the hard state. A
-    snapshot is durable before what it replaces is dropped.
+    The steps, in order: drop the entries from ``truncate_from`` on; replace the snapshot; drop the
+    entries up to ``compact_to``, which becomes the log's base; append ``entries``; replace the hard
+    state. The snapshot must be durable before the entries that it covers are dropped.
     """
 
     hard: HardState
@@ -42,7 +42,7 @@ class Persist:
     compact_to: Position | None = None
 
     def applied_to(self, state: DurableState) -> DurableState:
-        """Return the durable state after this write, which defines what the write means."""
+        """Return ``state`` with this write applied. Every storage must give the same result."""
         base, log = state.base, state.log
         if self.truncate_from is not None:
             log = log[: self.truncate_from - base.index - 1]
@@ -58,13 +58,13 @@ Effect: TypeAlias = Record | Persist | Message | Entry
 
 
 class Ready(Struct, frozen=True):
-    """The effects that a node wants, in the order of ``effects``:
+    """A batch of effects that the host must carry out for a node, in this order:
 
-    1. ``decided`` is recorded: what the node did in memory.
-    2. ``persist`` reaches stable storage, and that is recorded. Then the host calls
-       ``node.persisted()``; only now may the node count itself towards a majority.
-    3. ``told`` is recorded, then ``messages`` leave: an answer promises durability
-       (Ongaro 2014, section 3.8).
+    1. The trace events in ``decided`` are recorded. They say what the node did in memory.
+    2. ``persist`` reaches stable storage, and the event ``persisted`` is recorded. Then the host
+       calls ``node.persisted()``; only now may the node count itself towards a majority.
+    3. The trace events in ``told`` are recorded, then ``messages`` are sent. They come after the
+       write because an answer promises durability (Ongaro 2014, section 3.8).
     4. ``committed`` is applied, in index order.
 
     A crash between any two effects is legal and must be survivable; simulators crash nodes at
@@ -81,14 +81,14 @@ class Ready(Struct, frozen=True):
 
     @property
     def is_last(self) -> bool:
-        """Return whether the node wants nothing more until new input arrives."""
+        """Return whether no further ``Ready`` follows this one until the node gets new input."""
         return self.persist is None and not self.committed
 
     def __bool__(self) -> bool:
         return bool(self.decided or self.persist or self.told or self.messages or self.committed)
 
     def effects(self) -> list[Effect]:
-        """Return the effects in the order of the contract, which is written down only here."""
+        """Return the effects as one list, in the order in which the host must carry them out."""
         effects: list[Effect] = []
         if self.decided:
             effects.append(Record(self.decided))

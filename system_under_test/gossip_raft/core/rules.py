@@ -111,10 +111,10 @@ class Rules(ClientRules):
         )
 
     def promises(self, message: Message, term: Term) -> bool:
-        """Return whether ``message`` binds us not to elect another leader for a while.
+        """Return whether receiving ``message`` commits us not to elect another leader for a while.
 
-        Only a heartbeat that the leader of our term sent us itself does. News of it through others
-        does not (PROTOCOL rule 9).
+        Only a heartbeat that comes directly from the leader of our term does; gossip relayed by
+        other nodes does not (PROTOCOL rule 9).
         """
         if message.term == term:
             for record in message.gossip:
@@ -123,7 +123,7 @@ class Rules(ClientRules):
         return False
 
     def may_have_promised(self, incarnation: Incarnation) -> bool:
-        """Return whether we may have made a lease promise before a restart, which erases it."""
+        """Return whether we have restarted, and so may have forgotten a lease promise."""
         return incarnation > 1
 
     def is_bound(self, request: RequestVote, now: Nanos, promised_until: Nanos) -> bool:
@@ -137,8 +137,9 @@ class Rules(ClientRules):
     def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
         """Return whether to campaign again after a pre-vote round that was not won.
 
-        We do not if a node within reach has a newer log: it would refuse again, and may be unable
-        to campaign itself. We become a follower and pull its entries first (PROTOCOL D6).
+        We do not if one of ``others``, the log ends of reachable nodes, is newer than ours: that
+        node would refuse again, and may be unable to campaign. We pull its entries first (PROTOCOL
+        D6).
         """
         return all(own_last >= other for other in others)
 
@@ -147,8 +148,10 @@ class Rules(ClientRules):
         return vote.granted and vote.term == term
 
     def is_of_election(self, request: RequestId, first: RequestId) -> bool:
-        """Return whether an answer belongs to the running election, whose first request was
-        ``first`` (Raft 5.2)."""
+        """Return whether the request ID ``request`` belongs to the current election (Raft 5.2).
+
+        ``first`` is the ID of that election's first vote request.
+        """
         return request >= first
 
     def wins_election(self, votes: int, members: int) -> bool:
@@ -164,7 +167,7 @@ class Rules(ClientRules):
         return Nanos(shortest + drawn)
 
     def minds_silence(self, term: Term) -> bool:
-        """Return whether to replace a leader that was silent for a whole time-out.
+        """Return whether to campaign when the leader was silent for a whole election timeout.
 
         Nodes do so in every term (Raft 5.2).
         """
@@ -187,10 +190,7 @@ class Rules(ClientRules):
         return True
 
     def vote_request_postpones(self, *, granted: bool) -> bool:
-        """Return whether a vote request restarts our time-out.
-
-        It does only if it got our vote (Raft 5.2).
-        """
+        """Return whether a vote request resets our election timer: only if granted (Raft 5.2)."""
         return granted
 
     def keeps_leading(self, contacts: int, members: int) -> bool:
@@ -210,8 +210,7 @@ class Rules(ClientRules):
         return confirmations >= self.quorum_size(members)
 
     def is_leader_evidence(self, record: GossipRecord, term: Term) -> bool:
-        """Return whether ``record`` was written by the leader of our term, however it came
-        (PROTOCOL D8.3)."""
+        """Return whether the leader of ``term`` wrote ``record`` (PROTOCOL D8.3)."""
         return record.term == term and record.leader == record.node
 
     def has_stepped_down(self, record: GossipRecord) -> bool:
@@ -219,9 +218,10 @@ class Rules(ClientRules):
         return record.leader != record.node
 
     def is_contact(self, record: GossipRecord | None, term: Term, *, hears: bool) -> bool:
-        """Return whether a peer that has just sent the leader a message supports it.
+        """Return whether a peer's message counts as contact for the leader's quorum check.
 
-        The peer does if it is in the same term and hears the leader, too.
+        It does if the peer ``hears`` the leader, and its ``record`` shows that it is in the
+        leader's ``term`` and not recovering.
         """
         return (
             record is not None
@@ -233,9 +233,8 @@ class Rules(ClientRules):
     def is_asked_directly(self, silent: Nanos, election_timeout: Nanos) -> bool:
         """Return whether the leader must send an extra heartbeat to a silent voter.
 
-        ``silent`` is how long the voter has been silent. The leader sends it after half a timeout,
-        because gossip visits peers in a random order, and may miss one for a whole timeout
-        (PROTOCOL D6, D9).
+        ``silent`` is the time since the voter's last contact. Half a timeout is the limit, as
+        gossip picks peers in random order and may skip one for a whole timeout (PROTOCOL D6, D9).
         """
         return 2 * silent >= election_timeout
 
@@ -250,7 +249,7 @@ class Rules(ClientRules):
         return old
 
     def retelling_is_news(self) -> bool:
-        """Return whether hearing a known record again proves that its owner is still alive.
+        """Return whether receiving an unchanged record again proves that its author is alive.
 
         It does not (PROTOCOL D8.3). The node calls this once, at startup, and caches the result.
         """
@@ -259,7 +258,7 @@ class Rules(ClientRules):
     def suspects(self, silent: Nanos, patience: Nanos) -> bool:
         """Return whether to suspect a node of which there was no news for ``silent`` nanoseconds.
 
-        As long as a node lives, there is news of it, if only through others (PROTOCOL D9).
+        A live node keeps producing news, which reaches us directly or by gossip (PROTOCOL D9).
         """
         return silent > patience
 
@@ -282,8 +281,8 @@ class Rules(ClientRules):
     ) -> NodeId | None:
         """Return the node to pull from, or ``None`` (PROTOCOL D3).
 
-        That is the leader, if possible. Otherwise it is a node strictly ahead of us: the nearest
-        fresh node, with ties going to the node with the fewest children.
+        Prefer the leader. Otherwise pick the nearest candidate that is ahead of us and does not lag
+        too far; ties go to the node that the fewest others pull from.
 
         Args:
             own_last: The end of our log.
@@ -291,7 +290,7 @@ class Rules(ClientRules):
             candidates: Records of the nodes within reach that do not pull from us, not even through
                 others.
             distances: Round-trip times, as far as measured.
-            lag_max: A node that is this many entries behind the longest log is not fresh.
+            lag_max: A candidate this many entries or more behind the longest log is not picked.
         """
         if leader is not None:
             return leader.node
@@ -314,10 +313,10 @@ class Rules(ClientRules):
         return max(fresh, key=worth).node
 
     def is_much_nearer(self, distance: Nanos | None, current: Nanos | None) -> bool:
-        """Return whether a source is so much nearer than the current one that a change is worth it.
+        """Return whether another source is so much nearer that we should switch to it.
 
-        Its round trip is less than half as long, and shorter by at least ``GAIN_MIN``: with smaller
-        gains, fluctuating estimates would cause one change after another (PROTOCOL D3).
+        Its round-trip time (``distance``) must be under half the ``current`` one, and at least
+        ``GAIN_MIN`` shorter. Otherwise noise would make us switch all the time (PROTOCOL D3).
         """
         return (
             distance is not None
@@ -336,8 +335,8 @@ class Rules(ClientRules):
     def pull_patience(self, usual: Nanos | None, least: Nanos, most: Nanos) -> Nanos:
         """Return how long to wait before repeating a pull that should be answered immediately.
 
-        ``usual`` is a time that hardly any such answer has exceeded so far, so a later answer is
-        probably lost (RFC 6298). The result is between ``least`` and ``most``.
+        ``usual`` is an upper estimate of the source's response time, so a later answer is probably
+        lost (RFC 6298). It is clamped between ``least`` and ``most``; ``None`` gives ``most``.
         """
         return most if usual is None else min(max(usual, least), most)
 
@@ -346,8 +345,7 @@ class Rules(ClientRules):
         return children_max is None or others < children_max
 
     def may_chain_at(self, depth: int, depth_max: int | None) -> bool:
-        """Return whether a node may be ``depth`` steps from the leader; each costs a round trip
-        (PROTOCOL D9)."""
+        """Return whether a node may be ``depth`` hops from the leader in a chain (PROTOCOL D9)."""
         return depth_max is None or depth <= depth_max
 
     def may_pull(self, *, follows: bool) -> bool:
@@ -371,18 +369,18 @@ class Rules(ClientRules):
         return timeout
 
     def ends_wait(self, asked: Position, last: Position, asker: Term, term: Term) -> bool:
-        """Return whether to answer a pull that is held back.
+        """Return whether to answer a waiting pull now, before its deadline.
 
-        We do as soon as our last position or our term differs from the puller's.
+        We do once our ``last`` or ``term`` differs from the puller's (``asked`` and ``asker``).
         """
         return last != asked or term != asker
 
     def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
         """Return whether the source holds exactly the puller's last entry (PROTOCOL rule 4).
 
-        Only then may it send what follows. ``held`` is its own position at that index, if it has
-        one. ``matched`` says whether both logs had the same last entry when the pull arrived. It is
-        ignored, because the source's log may have changed since.
+        ``asked`` is that entry's position, and ``held`` the source's position at the same index, if
+        any. ``matched`` says whether both logs ended with the same entry when the pull arrived; it
+        is ignored, because the source's log may have changed since.
         """
         del matched
         return asked == held
@@ -406,19 +404,18 @@ class Rules(ClientRules):
         return previous == own_last
 
     def may_truncate(self, own_last: Position, source_last: Position) -> bool:
-        """Return whether to drop our tail.
+        """Return whether to truncate our log where it diverges from the source's.
 
-        We do so only for a source with a higher last term (PROTOCOL rule 5, D2).
+        We do so only if the source's last entry has a higher term than ours (PROTOCOL rule 5, D2).
         """
         return source_last.term > own_last.term
 
     # --- commitment ------------------------------------------------------------
 
     def counts_toward_commit(self, record: GossipRecord, term: Term) -> bool:
-        """Return whether the leader of ``term`` counts a position.
+        """Return whether the leader of ``term`` may count ``record.last`` towards a commit.
 
-        The position must be reported in that term, about an entry of that term (PROTOCOL rule 6,
-        D4).
+        Both the record and its last entry must be from that term (PROTOCOL rule 6, D4).
         """
         return (
             record.term == term and record.last.term == term and not self.is_out_of_quorums(record)
@@ -429,7 +426,7 @@ class Rules(ClientRules):
     ) -> Position | None:
         """Return the highest position that a majority reached, or ``None`` (PROTOCOL rule 7).
 
-        ``positions`` are those that count, the leader's own durable one included.
+        ``positions`` are the log ends of the eligible voters; the leader's is its last durable one.
         """
         quorum = self.quorum_size(members)
         if len(positions) < quorum:
@@ -437,7 +434,7 @@ class Rules(ClientRules):
         return sorted(positions, reverse=True)[quorum - 1]
 
     def may_commit(self, entry: Entry, term: Term) -> bool:
-        """Return whether counting may commit ``entry``.
+        """Return whether the leader of ``term`` may commit ``entry`` by counting its replicas.
 
         Only entries of the leader's own term are committed in this way (Raft 5.4.2, Figure 8).
         """
@@ -465,10 +462,9 @@ class Rules(ClientRules):
     def membership_in_snapshot(
         self, there: Membership, before: Membership, initial: Membership
     ) -> Membership:
-        """Return the membership that a snapshot stores: the one in force at its position,
-        because the entries that say so will be gone (PROTOCOL rule 11).
+        """Return the membership to store in a snapshot: ``there``, the one at its position.
 
-        ``before`` was in force one entry earlier, ``initial`` when the cluster began.
+        ``before`` applied one entry earlier, ``initial`` when the cluster began (PROTOCOL rule 11).
         """
         del before, initial
         return there
@@ -493,34 +489,34 @@ class Rules(ClientRules):
     def keeps_log(self, snapshot: Position, held: Position | None) -> bool:
         """Return whether to keep our log when a snapshot is installed.
 
-        We keep it only if it has the snapshot's last entry, and so continues it (Raft, Figure 13).
-        ``held`` is our position at that index, if there is one.
+        We do only if ``held``, our position at the snapshot's index, equals the snapshot's
+        position. ``held`` is ``None`` if our log has no such index (Raft, Figure 13).
         """
         return held == snapshot
 
     def membership_after_snapshot(
         self, stored: Membership, own: Membership, *, is_committed: bool
     ) -> Membership:
-        """Return the membership in force after a snapshot has replaced our log: the stored one.
+        """Return the membership to use after a snapshot replaced our log: the ``stored`` one.
 
-        ``own`` was in force before, and ``is_committed`` says whether we knew it to be committed.
+        ``own`` is our previous membership; ``is_committed`` says whether we knew it was committed.
         """
         del own, is_committed
         return stored
 
     def is_out_of_quorums(self, record: GossipRecord) -> bool:
-        """Return whether no quorum may count a node.
+        """Return whether the node that wrote ``record`` is excluded from all quorums.
 
-        That is so if it lost its disk, because it may have broken promises that it forgot (PROTOCOL
-        rule 12).
+        It is while it recovers from a lost disk, because it has forgotten its votes and
+        acknowledgements (PROTOCOL rule 12).
         """
         return record.recovering
 
     def may_vote(self, term: Term, abstains: Term, *, recovering: bool) -> bool:
         """Return whether we may vote in ``term``.
 
-        We may not while we recover, nor in a term in which we may have forgotten a vote (PROTOCOL
-        D8.6).
+        We may not while recovering from a lost disk, nor in terms up to ``abstains``, in which we
+        may have forgotten a vote (PROTOCOL D8.6).
         """
         return not recovering and term > abstains
 
@@ -536,10 +532,7 @@ class Rules(ClientRules):
         return newest
 
     def is_counted(self, node: NodeId, membership: Membership) -> bool:
-        """Return whether ``node`` counts towards quorums.
-
-        Only voters in force do (Ongaro 2014, 4.1).
-        """
+        """Return whether ``node`` counts towards quorums: only voters do (Ongaro 2014, 4.1)."""
         return node in membership.voters
 
     def may_campaign(self, node: NodeId, membership: Membership) -> bool:
@@ -561,10 +554,10 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
-        We usually do, because our own log may lag (Ongaro 2014, 4.1). But a stranger's higher term
-        does not depose a live leader (4.2.3), since the stranger may have been removed. Without a
-        live leader, that term counts only if the stranger's log is newer than ours, as it is if the
-        stranger was added by a committed entry that we lack (PROTOCOL D12).
+        We do if its highest term (``seen``) is not above ours, because our log may lag (Ongaro
+        2014, 4.1). A higher term must not depose a live leader (4.2.3), since the sender may have
+        been removed. Without a live leader, we accept it if the sender's log end (``said_last``) is
+        newer than ours: a committed entry that we lack may have added the sender (PROTOCOL D12).
         """
         return seen <= term or (not leader_is_recent and said_last > own_last)
 
@@ -580,8 +573,7 @@ class Rules(ClientRules):
         return commit.term == term
 
     def has_caught_up(self, took: Nanos, election_timeout: Nanos) -> bool:
-        """Return whether a learner got a round of entries within an election timeout
-        (Ongaro 2014, 4.2.1)."""
+        """Return whether a learner's latest catch-up round was fast enough (Ongaro 2014, 4.2.1)."""
         return took <= election_timeout
 
     def may_take_over(self, record: GossipRecord | None, last: Position, term: Term) -> bool:

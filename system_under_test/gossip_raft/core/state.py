@@ -1,7 +1,7 @@
 """The state that the parts of a node share: term, role, log, commit point and outbox.
 
-Only this module changes it, and so it alone marks changes for the disk and records them in the
-trace.
+Only this module changes the term, vote, log and snapshot, so it alone marks them for writing to
+disk and records the changes in the trace.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class Outbox:
 
     @property
     def next_request(self) -> RequestId:
-        """Return the number of the next request; later ones have greater numbers."""
+        """Return the ID that the next request will get; later requests get greater IDs."""
         return RequestId(self._next)
 
     def begin(self, incarnation: Incarnation) -> None:
@@ -97,8 +97,8 @@ class NodeState:
 
     1. ``commit`` <= ``durable.index`` and ``commit`` <= ``committed_known``.
     2. ``applied`` <= ``commit``.
-    3. ``term``, ``vote``, ``log`` and ``snapshot`` are on disk once the next ``take_persist`` has
-       been obeyed, and no message leaves before.
+    3. ``term``, ``vote``, ``log`` and ``snapshot`` are on disk once the result of the next
+       ``take_persist`` has been written. No message is sent before then.
     4. ``log.base.index`` <= ``snapshot.position.index`` <= ``applied``.
     5. ``membership`` is the one in force: the latest in the log, committed or not (Ongaro 2014,
        4.1). ``peers`` are all other members; for a node that is not a member, they also include the
@@ -143,7 +143,7 @@ class NodeState:
         self._meet(rules.membership_at_start(self.memberships.in_force, committed))
         self.committed_known = self.commit
         self.commit_point_at_departure = self.log.position_at(self.commit)
-        """The value of ``commit_point`` once the log is on disk, which is when messages leave."""
+        """The commit point to put in outgoing messages, which are sent once the log is on disk."""
         self.disk_is_full = False
         self.outbox = Outbox(self.incarnation)
         self.when_leadership_ends: list[Callable[[], None]] = []
@@ -174,7 +174,7 @@ class NodeState:
         )
 
     def _meet(self, membership: Membership) -> None:
-        """Put ``membership`` in force and derive the peers from it (law 5)."""
+        """Make ``membership`` the current one and recompute ``peers`` (law 5)."""
         members = membership.members
         if self.id not in members:
             members += tuple(m for m in self.config.members if m not in members)
@@ -243,7 +243,7 @@ class NodeState:
         """Drop the entries after ``keep``.
 
         Raises:
-            InvariantViolation: That would drop a committed entry, or a leader's own
+            InvariantViolation: A committed entry would be dropped, or this node is the leader
                 (PROTOCOL rule 5).
         """
         if self.leads:
@@ -266,7 +266,7 @@ class NodeState:
             self._note_membership()
 
     def _recovered_memberships(self) -> Memberships:
-        """Return the memberships from the snapshot on; nothing before it is ever truncated."""
+        """Rebuild the membership history at startup, from the snapshot and the later entries."""
         initial = Membership(self.config.members)
         if self.snapshot is not None:
             initial = self.snapshot.membership
@@ -307,12 +307,12 @@ class NodeState:
     def install_snapshot(self, snapshot: Snapshot) -> None:
         """Install another node's snapshot, as if its entries were applied all at once.
 
-        The snapshot is committed, so the node may act upon it immediately; nothing leaves before it
-        is on disk. If the log holds the snapshot's last entry, the entries after it stay. Otherwise
-        the log is dropped whole.
+        The snapshot covers only committed entries, so the node may use it immediately; no message
+        is sent until it is on disk. If the log holds the snapshot's last entry, the later entries
+        are kept. Otherwise the whole log is dropped.
 
         Raises:
-            InvariantViolation: We lead, and a leader has every committed entry.
+            InvariantViolation: This node is the leader, which already has every committed entry.
         """
         position = snapshot.position
         if self.leads:
@@ -367,7 +367,7 @@ class NodeState:
     def recovered(self) -> None:
         """End the recovery from a lost disk: the node counts towards quorums again.
 
-        It votes only in later terms, because it may have forgotten a vote up to the current one.
+        It votes only in later terms, because it may have forgotten votes in terms up to this one.
         """
         self.recovering = False
         self.abstains = self.term
@@ -403,7 +403,10 @@ class NodeState:
     # --- disk ------------------------------------------------------------------
 
     def take_persist(self) -> Persist | None:
-        """Return all changes since the last call, or ``None``; ``persisted`` must follow."""
+        """Return the changes not yet written to disk, or ``None`` if there are none.
+
+        The caller must call ``persisted`` once they are durable.
+        """
         if not self.is_unsaved:
             return None
         unsaved, truncate_from = self._unsaved_from, self._truncate_from

@@ -60,7 +60,7 @@ class StateMachine:
         self._raw = RawLog(window)
 
     def apply(self, entry: Entry) -> SessionAnswer:
-        """Execute ``entry`` and return the answer; a repeat only gets the first answer again."""
+        """Execute ``entry`` and return the answer. A retried request is not executed again."""
         session = entry.session
         if session is not None:
             first = self._answers.get(session.client)
@@ -85,7 +85,7 @@ class StateMachine:
         return answer
 
     def answer_of(self, client: ClientId) -> SessionAnswer | None:
-        """Return the answer to the newest request of ``client``; answers are replicated too."""
+        """Return the cached answer to the latest applied request of ``client``, if there is one."""
         return self._answers.get(client)
 
     def read(self, keys: tuple[str, ...]) -> tuple[Value, ...]:
@@ -93,7 +93,7 @@ class StateMachine:
         return tuple(self._values.get(key) for key in keys)
 
     def raw_entries(self, first: LogIndex, entries_max: int) -> tuple[Entry, ...]:
-        """Return the raw entries that are kept, from ``first`` on."""
+        """Return up to ``entries_max`` retained raw entries, starting at log index ``first``."""
         return self._raw.page(first, entries_max)
 
     @property
@@ -110,7 +110,7 @@ class StateMachine:
         """Replace the state with the one that ``image`` encodes.
 
         Raises:
-            MalformedImage: ``image`` is not that of a state machine; nothing has changed.
+            MalformedImage: ``image`` cannot be decoded; the state is unchanged.
         """
         decoded = decode_image(image)
         self._values = dict(decoded.values)

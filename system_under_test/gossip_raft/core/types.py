@@ -19,7 +19,7 @@ NEVER: Final = Nanos(2**63 - 1)
 
 
 class InvariantViolation(AssertionError):
-    """The core reached a state that its rules exclude: a bug, which the core never catches."""
+    """The node reached a state that the protocol rules out. The core never catches this error."""
 
 
 class Position(NamedTuple):
@@ -30,7 +30,7 @@ class Position(NamedTuple):
 
 
 ORIGIN: Final = Position(Term(0), LogIndex(0))
-"""The position before the first entry, with which an empty log ends."""
+"""The position before the first entry; also the last position of an empty log."""
 
 Scalar: TypeAlias = int | str | None
 Value: TypeAlias = Scalar | tuple[Scalar, ...]
@@ -109,7 +109,7 @@ class Increment:
 
 @dataclass(frozen=True, slots=True)
 class Txn:
-    """A transaction: operations that are executed in order, or not at all if one is refused."""
+    """A transaction: its operations run in order, and none takes effect if one is refused."""
 
     micro: tuple[Get | Put | Append, ...]
 
@@ -161,8 +161,8 @@ LogCommand: TypeAlias = Command | SetMembership
 class Executed:
     """The result of a command that was executed.
 
-    ``values`` has one value per observation (cas, get, increment, and dequeue unless the queue was
-    empty), in order. Blind writes have none.
+    ``values`` has one value for each cas, get, increment or dequeue, in order. Blind writes and a
+    dequeue from an empty queue return none.
     """
 
     values: tuple[Value, ...] = ()
@@ -177,7 +177,7 @@ class Refused:
 
 Result: TypeAlias = Executed | Refused
 APPLIED: Final = Executed()
-"""The result of every command that observes nothing."""
+"""The result of every successful command that returns no value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,8 +192,9 @@ class Session:
 class Entry:
     """One slot of the replicated log: the commands of one request, applied together.
 
-    ``session`` is ``None`` in entries that no client requested: the no-op that opens a term, which
-    has no commands, and a change of the membership, which is the only command of its entry.
+    ``session`` is ``None`` if no client requested the entry. Such an entry is either a new leader's
+    no-op (no commands) or a membership change (one command). ``digest_memo`` is a cache that only
+    ``core.log.digest`` may use.
 
     ``digest_memo`` caches the digest, for ``core.log.digest`` alone.
     """
@@ -218,7 +219,7 @@ NOTHING_COMPACTED: Final = Compacted(LogIndex(0), 0)
 
 @dataclass(frozen=True, slots=True)
 class HardState:
-    """The part of a node's state, besides its log, that it must never forget.
+    """The state that a node keeps on disk besides its log and snapshot.
 
     ``commit`` is only a hint, written along with other changes: it may be older than the commit
     index that was reached, never newer.
@@ -241,8 +242,8 @@ class Snapshot:
     """The state that results from all entries up to ``position`` (PROTOCOL rule 11).
 
     ``log_digest`` is the chained digest of those entries (see ``core.log.digest``). ``image`` is
-    the state machine with its sessions in a canonical encoding, so equal positions give equal
-    bytes. ``membership`` is the one in force at ``position``.
+    the serialized state machine, client sessions included; snapshots at the same position have
+    identical images. ``membership`` is the membership as of ``position``.
     """
 
     position: Position

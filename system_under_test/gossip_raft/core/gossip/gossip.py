@@ -32,11 +32,10 @@ class Gossip:
     """The part of a node that keeps the gossip map and sends heartbeats.
 
     1. Records of other nodes are replaced as a whole and never edited.
-    2. We have *news* of a node when it sends us a message, or when one of two numbers grows that
-       only that node raises: its record's counter, or the heartbeat count (*beat*) that comes with
-       the digest of that record. The time of news is read from our own clock; no clock reading
-       crosses a link.
-    3. Only records that the target is not known to have are sent; digests reveal what it lacks.
+    2. We have *news* of a node when it sends us a message, or when we learn that its record's
+       counter or its heartbeat count (``Digest.beat``) has grown. Only that node raises these two
+       numbers. We time news by our own clock; timestamps are never sent.
+    3. A message carries our own record and those that its target may lack, judging by digests.
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -53,13 +52,13 @@ class Gossip:
         self._digests: dict[NodeId, Digest] = {}
         """The digest of our record of each node, with the highest heartbeat count that we know."""
         self.news = 0
-        """The number of changes to the records of others, or to the round trips to them."""
+        """A change counter: it grows when a peer's record or round-trip time is updated."""
         self._counter = self._beat = 0
         self._said: tuple[object, ...] = ()
         """The content of our own record, without its counter."""
         self._own_digest: tuple[Digest, ...] = ()
         self._whole: tuple[Digest, ...] | None = None
-        """The digests of the whole map, for the messages that leave now; ``None`` until needed."""
+        """The digests of all records, cached for the current batch of outgoing messages."""
         self._turn: list[NodeId] = []
         self._rounds: deque[tuple[RequestId, Nanos, Term | None]] = deque()
         self._timeout = state.config.election_timeout_min_ns
@@ -88,8 +87,8 @@ class Gossip:
     def hear(self, message: Message) -> list[tuple[GossipRecord | None, GossipRecord]]:
         """Merge the gossip in a peer's message.
 
-        Return an (old, new) pair for each record that changed. A leader that only gave a sign of
-        life is included too, with the same record as old and new.
+        Return an (old, new) pair for each record that changed. If only a leader's heartbeat count
+        grew, its unchanged record is included as both old and new.
         """
         state, records, source = self._state, self.records, NodeId(message.source)
         self._heard[source] = state.now
@@ -132,7 +131,11 @@ class Gossip:
         digest: tuple[Digest, ...],
         changed: list[tuple[GossipRecord | None, GossipRecord]],
     ) -> None:
-        """Note signs of life in a peer's digests, where they match the records that we have."""
+        """Note that a node is alive if a peer's digest shows a higher heartbeat count for it.
+
+        Only digests of record versions that we hold count. If such a node leads, append its record
+        to ``changed``.
+        """
         digests, retold = self._digests, self._retelling_is_news
         for known in digest:
             node = known.node
@@ -233,8 +236,8 @@ class Gossip:
     def depart(self, source: NodeId | None) -> None:
         """Update our own record right before messages leave; ``source`` is the node we pull from.
 
-        The record states the end of our log as durable. That is true, because messages leave after
-        the ``Persist`` of the same ``Ready``.
+        The record reports our whole log as durable. That is correct because the host sends messages
+        only after it has written the ``Persist`` of the same ``Ready``.
         """
         state = self._state
         self._beat += 1
@@ -257,8 +260,8 @@ class Gossip:
     def envelope(self, target: NodeId, request: RequestId, body: Body) -> Message:
         """Return ``body`` in an envelope for another node. ``depart`` must have been called before.
 
-        The envelope of a plain heartbeat says nothing of other nodes, except that an answer says
-        what is known about the node that asked.
+        In the mode ``Heartbeats.PLAIN`` the envelope describes only this node, except that a
+        heartbeat reply also carries our digest of the target's record.
         """
         state = self._state
         own = self.records[state.id]
@@ -286,7 +289,7 @@ class Gossip:
         return self._whole
 
     def known(self) -> tuple[GossipRecord, ...]:
-        """Return the records of all members, in their order. Strangers are not passed on."""
+        """Return the records that we have of the members and of ourselves, in membership order."""
         return tuple(filter(None, map(self.records.get, self._members)))
 
     # --- questions -------------------------------------------------------------
@@ -297,7 +300,7 @@ class Gossip:
         return heard is not None and self._state.now - heard <= self._timeout
 
     def in_touch(self, peer: NodeId) -> bool:
-        """Return whether we heard ``peer`` lately and it says that it hears us."""
+        """Return whether ``peer`` and this node have both recently heard from each other."""
         return self._hears_us.get(peer, False) and peer in self.records and self.hears(peer)
 
     @property

@@ -9,8 +9,8 @@ class RoundTrips:
     """The round-trip times of all peers.
 
     1. Times are whole nanoseconds of our own clock; no clock reading crosses a link.
-    2. One request gives one sample. A repeated request is a new one, so that no answer is ambiguous
-       (Karn & Partridge 1987).
+    2. Each request gives one sample. A retry gets a new request ID, so it is always clear which
+       request an answer belongs to (Karn & Partridge 1987).
     """
 
     def __init__(self) -> None:
@@ -27,11 +27,11 @@ class RoundTrips:
         self._measured[peer] = smoothed + (took - smoothed) // 8, deviation
 
     def typical(self, peer: NodeId) -> Nanos | None:
-        """Return the smoothed time, or ``None`` if nothing was measured."""
+        """Return the smoothed round-trip time to ``peer``, or ``None`` if there is no sample."""
         measured = self._measured.get(peer)
         return None if measured is None else Nanos(measured[0])
 
     def longest(self, peer: NodeId) -> Nanos | None:
-        """Return a time that hardly any answer exceeds, or ``None`` if nothing was measured."""
+        """Return the smoothed round-trip time plus four deviations; ``None`` without a sample."""
         measured = self._measured.get(peer)
         return None if measured is None else Nanos(measured[0] + 4 * measured[1])

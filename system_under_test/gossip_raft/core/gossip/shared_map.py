@@ -16,17 +16,16 @@ from hearsay.system_under_test.gossip_raft.core.types import RequestId
 from hearsay.system_under_test.names import NodeId
 
 Version: TypeAlias = GossipRecord | Digest
-"""The version of a record, of which only node, incarnation and counter matter."""
+"""A record or its digest, used only to identify a version by node, incarnation and counter."""
 NOTHING: Final[Mapping[NodeId, Digest]] = {}
 
 
 class SharedMap:
     """The records that each peer is known to have.
 
-    1. A peer is known to have a record if it sent it, reported its digest, or answered the request
-       that brought it. Merely sending a record proves nothing.
-    2. Mistakes cost only bytes or time: digests are sent repeatedly, and any record that a peer
-       then turns out to lack is sent.
+    1. A peer is known to have a record once it has sent us that record or its digest, or has
+       answered a request of ours that carried the record. Merely sending a record proves nothing.
+    2. A wrong entry costs only bytes or time: peers keep sending their digests, which correct it.
     """
 
     def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:

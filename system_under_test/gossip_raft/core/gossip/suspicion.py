@@ -10,12 +10,11 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Suspicion:
     """The nodes that seem to be down.
 
-    1. A node is suspected if there is no news of it for a long time. Then it is probed, by us and
-    by a few
-       others on our behalf.
-    2. It counts as unreachable if that brings no news either.
-    3. Any news refutes both: a message or a record of the node, a later incarnation, or a higher
-       beat (heartbeat count) that others report.
+    1. A node is *suspected* after a long time without news of it. We then probe it with a
+       heartbeat, and ask a few other nodes to do the same.
+    2. It counts as *unreachable* if the probes bring no news either.
+    3. Any news clears both states: a message from the node, a newer record of it, or a higher
+       heartbeat count that others report.
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -43,7 +42,7 @@ class Suspicion:
             self.unreachable = tuple(n for n in self.unreachable if n != node)
 
     def forget(self, node: NodeId) -> None:
-        """Forget ``node``, which is not a member and no longer remembered as a stranger."""
+        """Stop tracking ``node``, a non-member that the gossip map has dropped."""
         self._news.pop(node, None)
 
     def tick(self) -> list[tuple[NodeId, tuple[NodeId, ...]]]:

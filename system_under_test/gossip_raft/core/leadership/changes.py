@@ -35,9 +35,10 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One round of a learner's catching up.
+    """One round in which a new, non-voting member (a learner) catches up with the leader's log.
 
-    It ends when the learner reaches ``target``, the leader's last index at the time ``began``.
+    The round starts at time ``began``. It ends when the learner's log reaches ``target``, the
+    leader's last index at that time.
     """
 
     target: LogIndex
@@ -140,7 +141,7 @@ class Changes:
         return None
 
     def _misfit(self, request: AddServer | RemoveServer) -> str | None:
-        """Return why this change makes no sense, or ``None``."""
+        """Return why ``request`` is invalid for the current membership, or ``None``."""
         membership, node = self._state.membership, request.node
         if isinstance(request, AddServer):
             return f"{node} is already a member" if node in membership.members else None

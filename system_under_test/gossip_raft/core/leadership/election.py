@@ -21,8 +21,8 @@ class Elections:
 
     1. A pre-vote round changes no state but the role.
     2. A vote counts once per node, and our own only when it is durable.
-    3. A node that promised the leader not to elect another (PROTOCOL rule 9) keeps that promise, by
-       its votes and by not campaigning itself.
+    3. While its lease promise to the leader lasts (PROTOCOL rule 9), a node neither votes for
+       another node nor campaigns itself.
     4. Two things postpone an election: new gossip written by the leader itself, and granting our
        vote to another node. A vote request that we refuse does not.
     """
@@ -104,7 +104,7 @@ class Elections:
         state.outbox.answer(candidate, message.request, answer)
 
     def on_vote(self, message: Message, vote: Vote) -> None:
-        """Count a vote, if it answers the round that is running."""
+        """Count ``vote`` if it was granted in the current pre-vote or election."""
         state = self._state
         running = {Role.PRE_CANDIDATE: Term(state.term + 1), Role.CANDIDATE: state.term}
         term = running.get(state.role)
@@ -124,7 +124,7 @@ class Elections:
             self._campaign(transfer=True)
 
     def persisted(self) -> None:
-        """Count our vote for ourselves, if there is one: it is on disk now."""
+        """Count a candidate's vote for itself, now that the vote is on disk."""
         if self._state.role is Role.CANDIDATE:
             self._votes.add(self._state.id)
             self._count()

@@ -1,4 +1,4 @@
-"""The leader's side of a lease (Ongaro 2014, 6.4.1), which saves reads their confirmation round.
+"""The leader's lease, which lets it answer reads without asking a quorum (Ongaro 2014, 6.4.1).
 
 The followers' side is a promise, in ``Elections``: a node that hears the leader's heartbeat
 directly votes for no other node for ``election_timeout_min_ns`` on its own clock.
@@ -15,10 +15,10 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Lease:
     """The lease of a leader.
 
-    1. It is held while a majority is bound by its promise, provided that no clock gains on another
-       by more than ``clock_drift_max_ppm``.
-    2. A promise counts from the time when the heartbeat that it answers was sent, since the
-       follower made it later than that.
+    1. The leader holds the lease while the promises of a majority last. This assumes that no clock
+       runs faster than another by more than ``clock_drift_max_ppm``.
+    2. The leader times each promise from when it sent the heartbeat. That is safe, because the
+       follower made the promise later.
     3. Once given up, it is not held again in that term.
     """
 
@@ -38,8 +38,8 @@ class Lease:
     def give_up(self) -> None:
         """Give up the lease for the rest of the term.
 
-        Call this before another node is asked to campaign on our behalf: such a candidate releases
-        the voters from their promise, and its requests may arrive at any later time.
+        Call this before a transfer of leadership. Voters ignore their promise when the chosen
+        successor asks for votes, and its requests may arrive at any later time.
         """
         self._given_up = True
 

@@ -21,7 +21,7 @@ class Quorum:
         """The time at which to check the quorum, if we lead."""
 
     def hear(self, peer: NodeId, *, hears: bool) -> None:
-        """Note a direct message from ``peer``; ``hears`` says whether it hears us, too."""
+        """Note a message from ``peer``; ``hears`` says whether it has recently heard from us."""
         state = self._state
         if self._leads_term != state.term:
             self._begin_term()

@@ -34,8 +34,8 @@ class LeadershipTransfer:
     """The part of a node that hands over leadership.
 
     1. While a transfer is under way the leader begins no writes and no membership changes.
-    2. The target is asked once, when its log is as long as the leader's.
-    3. After an election timeout the leader, if it still leads, resumes.
+    2. The target is asked to campaign only once, as soon as its log has caught up with ours.
+    3. The transfer is abandoned after an election timeout; if we still lead, writes resume.
     """
 
     def __init__(self, state: NodeState, gossip: Gossip, lease: Lease) -> None:

@@ -3,7 +3,7 @@
 Every digest is an unsigned 64-bit integer: blake2b with ``digest_size=8``, read big-endian. The
 digest of an entry covers the UTF-8 text of Python's ``repr`` of ``(session, commands)``, so equal
 requests have equal digests at any position. The digests of results are made in the same way.
-The chain binds an entry to its term and to all entries before it::
+The chained digest H[i] also covers the term of entry i and all earlier entries::
 
     H[0] = 0
     H[i] = blake2b(H[i-1] + term[i] + digest[i])    each as 8 bytes, big-endian
@@ -41,7 +41,7 @@ def chain(previous: int, term: int, digest: int) -> int:
 
 
 def log_digest(entries: Iterable[Entry], before: int = 0) -> int:
-    """Return H of the last of ``entries``; ``before`` is H of the entry before them, or 0."""
+    """Return the chained digest after ``entries``, continuing from the digest ``before``."""
     value = before
     for entry in entries:
         value = chain(value, entry.term, entry_digest(entry))
@@ -58,4 +58,4 @@ def _digest(data: bytes) -> int:
 
 
 _APPLIED_DIGEST: Final = _digest(repr((APPLIED,)).encode())
-"""The digest of the answer to most writes."""
+"""The precomputed digest of the most common answer: a single ``APPLIED``."""

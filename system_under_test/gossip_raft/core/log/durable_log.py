@@ -1,11 +1,11 @@
 """Decide what a node may trust in the log on its disk (PROTOCOL rule 12).
 
-A log is a sequence of records, some of which may be damaged. The caller reads the records from its
-own format and detects which are damaged. At most the last write can be unfinished, therefore:
+A log is a sequence of records. The caller parses them from its own file format and detects which
+are damaged. A crash can leave only the last write unfinished, so:
 
-1. A damaged record with no sound record after it is a torn tail: it was never reported durable, and
-   is cut off.
-2. A damaged record with a sound one anywhere after it had been durable: ``DamagedLog``.
+1. A damaged record with no intact record after it is a torn write. It was never reported as
+   durable, and is cut off.
+2. A damaged record with an intact one anywhere after it was once durable: ``DamagedLog``.
 3. Damage to the very last record looks exactly like case 1 and is cut off, too.
 4. Compaction rewrites the log and ends it with a ``Sealed`` record. The new log is synced before it
    replaces the old one, so damage before that record is ``DamagedLog``.
@@ -48,7 +48,7 @@ class SnapshotName:
 
 @dataclass(frozen=True, slots=True)
 class Base:
-    """The second record of a rewritten log: the position and the snapshot that it builds on."""
+    """The second record of a compacted log: its last compacted position, and its snapshot."""
 
     position: Position
     snapshot: SnapshotName | None
@@ -56,7 +56,7 @@ class Base:
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """The seal of a rewritten log: all records up to here were written atomically."""
+    """A marker that ends the rewrite of a log: all records before it were written atomically."""
 
 
 Record: TypeAlias = Owner | Base | Sealed | Persist
@@ -66,8 +66,8 @@ Record: TypeAlias = Owner | Base | Sealed | Persist
 class Recovered:
     """The result of replaying a log.
 
-    ``owner`` is ``None`` for a new log. A torn tail begins at ``end``. ``state`` lacks the
-    snapshot, which is stored elsewhere; ``snapshot`` refers to it.
+    ``owner`` is ``None`` for a new log. ``end`` is where the intact records end; anything after it
+    is a torn write. ``state`` lacks the snapshot, which is stored separately under ``snapshot``.
     """
 
     owner: Owner | None
@@ -89,9 +89,9 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
     """Replay ``records`` and return the resulting state.
 
     Args:
-        records: Each with its place in the log, and ``None`` for a damaged one. After the first
-            damaged record only one question matters: whether any sound record follows.
-        end: The place at which the log ends if all of it is sound.
+        records: Pairs of (offset in the log, record), with ``None`` for a damaged record. Records
+            after the first damaged one are only checked for being intact.
+        end: The offset at which the log ends if no record is damaged.
 
     Raises:
         DamagedLog: A durable record is damaged (see the laws above), or a record is out of place.

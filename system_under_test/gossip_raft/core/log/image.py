@@ -50,8 +50,8 @@ class SessionAnswer:
 class Image:
     """The state of a state machine.
 
-    ``raw`` has the applied raw entries that are kept, reduced to their raw commands; ``compacted``
-    counts those that are not kept any more.
+    ``raw`` holds the raw entries that clients can still read, stripped of all other commands.
+    ``compacted`` counts the raw commands that were dropped.
     """
 
     values: Mapping[str, Value]

@@ -47,9 +47,9 @@ class Log:
         """The positions of the base and of every entry."""
         self._runs: list[Position] = [] if base == ORIGIN else [base]
         self._bytes: list[int] = [0]
-        """The approximate size of the entries, accumulated from the base on."""
+        """Prefix sums of the entries' approximate sizes in bytes, starting at the base."""
         self._operations: list[int] = [0]
-        """The number of operations in the entries, accumulated from the base on."""
+        """Prefix sums of the number of operations per entry, starting at the base."""
         for entry in entries:
             self.append(entry)
 
@@ -63,19 +63,20 @@ class Log:
         return self._entries[index - self.base.index - 1]
 
     def __len__(self) -> int:
-        """Return the index of the last entry, which counts the compacted ones."""
+        """Return the index of the last entry: the length of the log, compacted entries included."""
         return self.last.index
 
     def after(self, index: int, entries_max: int) -> tuple[Entry, ...]:
-        """Return at most ``entries_max`` entries after ``index``, which is not below the base."""
+        """Return up to ``entries_max`` entries after ``index``; needs ``index >= base.index``."""
         assert index >= self.base.index, f"what follows {index} is compacted"
         start = index - self.base.index
         return tuple(self._entries[start : start + entries_max])
 
     def batch_after(self, index: int, entries_max: int, bytes_max: int) -> tuple[Entry, ...]:
-        """Return entries like ``after``, up to about ``bytes_max`` bytes and ``OPERATIONS_MAX``.
+        """Return the entries after ``index`` that fit in one answer to a pull.
 
-        One entry is always returned, if there is one, whatever its size.
+        The limits are ``entries_max``, about ``bytes_max`` bytes, and ``OPERATIONS_MAX``
+        operations. The first entry is included whatever its size.
         """
         if index >= self.last.index:
             return ()
@@ -98,18 +99,18 @@ class Log:
         return self._operations[-1] - self._operations[index - self.base.index]
 
     def position_at(self, index: int) -> Position:
-        """Return the position with ``index``, which is that of the base or of a later entry."""
+        """Return the (term, index) position at ``index``; requires ``index >= base.index``."""
         assert index >= self.base.index, f"entry {index} is compacted"
         return self._positions[index - self.base.index]
 
     def found_at(self, index: int) -> Position | None:
-        """Return the position with ``index``; ``None`` if it is compacted or beyond the end."""
+        """Return the position at ``index``; ``None`` if it is before the base or past the end."""
         if self.base.index <= index <= self.last.index:
             return self._positions[index - self.base.index]
         return None
 
     def holds(self, position: Position) -> bool:
-        """Return whether this log has exactly that entry, and so all entries before it.
+        """Return whether the log's entry at ``position.index`` has the term ``position.term``.
 
         Return ``False`` for a compacted entry, because the log can no longer check it.
         """
@@ -141,7 +142,7 @@ class Log:
         """Drop the entries after ``keep``.
 
         Raises:
-            InvariantViolation: ``keep`` is compacted, so nobody knows what would be left.
+            InvariantViolation: ``keep`` is before the base, in the compacted part of the log.
         """
         if keep < self.base.index:
             raise InvariantViolation(f"cannot truncate to {keep}, below the base {self.base}")
@@ -189,7 +190,7 @@ def common_point(own: tuple[Position, ...], source: tuple[Position, ...]) -> Pos
 
 
 def _bytes_of(entry: Entry) -> int:
-    """Estimate the size of an entry on the wire: its texts, and a little for the rest."""
+    """Estimate the serialized size of ``entry`` in bytes: its commands plus a fixed overhead."""
     return 32 + bytes_of_commands(entry.commands)
 
 
@@ -199,7 +200,7 @@ def operations_of(commands: tuple[LogCommand, ...]) -> int:
 
 
 def bytes_of_commands(commands: tuple[LogCommand, ...]) -> int:
-    """Estimate the size of a request on the wire; in a log it takes at least as much."""
+    """Estimate the serialized size of ``commands`` in bytes, without the overhead of an entry."""
     return sum(map(_bytes_of_command, commands))
 
 

@@ -20,15 +20,15 @@ BEGINNING: Final = LogIndex(0)
 class Memberships:
     """The history of memberships in one log, determined only by its entries.
 
-    1. The latest in the log is in force, committed or not (Ongaro 2014, 4.1).
-    2. Truncation brings back the one before.
+    1. The latest membership in the log applies, committed or not (Ongaro 2014, 4.1).
+    2. If its entry is truncated, the previous membership applies again.
     3. A snapshot covers only committed entries, so only its last membership is kept.
     """
 
     def __init__(
         self, initial: Membership, entries: Iterable[Entry], base: LogIndex = BEGINNING
     ) -> None:
-        """Begin with ``initial``, in force at ``base``, and follow ``entries`` from there."""
+        """Start with the membership ``initial`` at index ``base``, then replay ``entries``."""
         self._history = [(base, initial)]
         for entry in entries:
             self.append(entry)
@@ -39,14 +39,14 @@ class Memberships:
 
     @property
     def since(self) -> LogIndex:
-        """Return the index of the entry, or snapshot, that states the membership in force.
+        """Return the log index of the entry or snapshot that set the current membership.
 
         It is 0 for the membership with which the cluster began.
         """
         return self._history[-1][0]
 
     def at(self, index: LogIndex) -> Membership:
-        """Return the membership in force at ``index``, which is not compacted."""
+        """Return the membership as of ``index``, which must not be in the compacted log."""
         return next(named for since, named in reversed(self._history) if since <= index)
 
     def append(self, entry: Entry) -> bool:
@@ -58,7 +58,7 @@ class Memberships:
         return False
 
     def truncate(self, keep: LogIndex) -> bool:
-        """Drop what follows ``keep``; return whether that changed the membership."""
+        """Undo the changes after index ``keep``; return whether there were any."""
         before = len(self._history)
         while self._history[-1][0] > keep:
             self._history.pop()
@@ -106,8 +106,9 @@ def without(membership: Membership, removed: NodeId) -> Membership:
 def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
     """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if undecided.
 
-    The question is undecided while some log names a membership without one of these nodes, and no
-    leader has committed its whole log in its own term. Until then nobody knows which log will win.
+    Return ``()`` if every status lists all of ``nodes`` as members. Otherwise trust only a leader
+    of the highest term that has committed its whole log, including an entry of that term. Without
+    such a leader, it is still open which log will win.
     """
     expected = tuple(nodes)
     if statuses and all(set(expected) <= set(s.membership.members) for s in statuses):
@@ -125,9 +126,9 @@ def obstacle_to_loss(
 ) -> str | None:
     """Return why wiping or removing ``node`` is unsafe, or ``None`` if it is safe.
 
-    If ``stays`` is true, the node loses its disk but stays a member; otherwise it is removed. A
-    majority of the voters must remain sound in each of ``memberships``, one per running node.
-    ``sound`` are the nodes that are running and have lost no data.
+    If ``stays`` is true, the node loses its disk but stays a member; otherwise it is removed.
+    ``sound`` lists the nodes that are running and have lost no data. ``memberships`` has each
+    running node's view; in every view, a majority of the voters must remain in ``sound``.
     """
     for membership in memberships:
         voters = membership.voters

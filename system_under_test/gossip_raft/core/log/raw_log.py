@@ -25,7 +25,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """The limits on the number and the bytes of raw commands that clients can still read.
+    """The size of the window of readable raw commands, as a count and in bytes.
 
     This belongs to the state machine and cannot be configured per node: nodes with different
     windows would have different states after the same entries.
@@ -44,7 +44,7 @@ class RawLog:
     1. Only the applied entries determine what is kept.
     2. The newest entry is kept, whatever its size, and older ones while there is room. Entries are
        never split.
-    3. Commands that are no longer kept are counted.
+    3. ``compacted`` counts the commands that were dropped.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class RawLog:
         entries: Iterable[Entry] = (),
         compacted: Compacted = NOTHING_COMPACTED,
     ) -> None:
-        """Begin with ``entries``, which hold only raw commands and come after ``compacted``."""
+        """Start with ``entries`` (raw commands only); ``compacted`` counts older, dropped ones."""
         self._window = window
         self._entries = deque(entries)
         self._commands = sum(len(entry.commands) for entry in self._entries)

@@ -6,8 +6,8 @@ them may still be under way. It takes no part in decisions until these two condi
 1. Every other member has shown that it knows our new incarnation. From then on no member counts a
    gossip record of an earlier incarnation, and we know the term of every candidate that could still
    win with a vote that we forgot.
-2. After that, a leader of our term announced a commit point of its term, and our log has it on
-   disk. So our log holds every entry that was committed with the help of forgotten positions.
+2. After that, the leader of our term has announced a commit point in that term, and our log on disk
+   reaches it. So we again hold every committed entry that we had acknowledged before.
 
 From then on the node votes only in terms above its current one.
 (After Alagappan et al., FAST 2018.)
@@ -32,7 +32,7 @@ class Recovery:
         self._target: LogIndex | None = None
 
     def hear(self, message: Message) -> None:
-        """Note whether the sender knows our new incarnation; its gossip is already merged."""
+        """Note whether the sender knows our new incarnation. Call this after ``Gossip.hear``."""
         state = self._state
         if not state.recovering:
             return
@@ -48,7 +48,7 @@ class Recovery:
             self._look_for_target(NodeId(message.source))
 
     def proceed(self) -> None:
-        """Take part in decisions again, if that is safe now."""
+        """End the recovery if both conditions in the module's docstring hold."""
         if self._target is not None and self._state.commit >= self._target:
             self._target = None
             if self._all_know_us:  # Others may have joined since the target was set.
@@ -56,11 +56,15 @@ class Recovery:
 
     @property
     def _all_know_us(self) -> bool:
-        """Return whether all members that our log names so far know our new incarnation."""
+        """Return whether all current peers have shown that they know our new incarnation."""
         return self._know_us.issuperset(self._state.peers)
 
     def _look_for_target(self, peer: NodeId) -> None:
-        """Note the commit index to reach, once ``peer`` leads our term and all members know us."""
+        """Remember the commit index of ``peer`` as the index that we must reach to recover.
+
+        This happens only if ``peer`` leads our term and has committed in it, and all peers know our
+        new incarnation.
+        """
         state, record = self._state, self._gossip.records.get(peer)
         if self._target is not None or not self._all_know_us:
             return

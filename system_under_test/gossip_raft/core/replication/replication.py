@@ -46,8 +46,8 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Pull(NamedTuple):
     """A pull under way, which is given up at ``deadline``.
 
-    ``patience`` is how long to wait before repeating the pull, if the source is known to have new
-    entries. It is ``None`` if the source may hold the answer back.
+    ``patience`` is the time to wait for an answer before retrying. It is set only if the source is
+    known to have new entries, and so should answer immediately; otherwise it is ``None``.
     """
 
     source: NodeId
@@ -67,10 +67,10 @@ class Puller:
 
     1. There is one pull at a time, and a lost one is given up at its deadline. If the source is
        known to be ahead of us, the pull is retried until then, with exponential backoff.
-    2. Entries are taken only from the pull under way, and only where the log ends.
-    3. The log is truncated only for a source with a higher last term.
-    4. Where the source has compacted what we need, its snapshot is pulled instead, chunk by chunk.
-       ``install`` gets it when it is complete, and may raise ``MalformedImage``.
+    2. Entries are accepted only in answer to the current pull, and only at the end of our log.
+    3. Our log is truncated only if the source's last entry has a higher term than ours.
+    4. If the source has compacted the entries that we need, we pull its snapshot in chunks. The
+       callback ``install`` receives the complete snapshot, and may raise ``MalformedImage``.
     """
 
     def __init__(
@@ -80,7 +80,7 @@ class Puller:
         self._gossip = gossip
         self._pull: Pull | None = None
         self._lost: Pull | None = None
-        """The earlier pull that the current one repeats; its late answer is still measured."""
+        """The last pull that had to be retried; a late answer to it still gives a time sample."""
         self._answer_times = RoundTrips()
         self._denied: dict[NodeId, tuple[Nanos, Nanos]] = {}
         self._report = False
@@ -91,7 +91,7 @@ class Puller:
         self._limits_chains = state.config.limits_chains
         self._timeout = state.rules.pull_timeout(state.config.request_timeout_ns)
         self._placed: tuple[object, ...] = ()
-        """The inputs of the last check that confirmed the current source."""
+        """The inputs with which ``_is_out_of_place`` last returned false, as a cache key."""
         self._role: Role | None = None
         self._pulls = False
         """The cached value of ``_may_pull``, computed when our role was ``_role``."""
@@ -106,13 +106,13 @@ class Puller:
     # --- requests --------------------------------------------------------------
 
     def report(self) -> None:
-        """Note that new log positions, ours or our children's, must be sent to our source."""
+        """Note that our source needs a report: our log position, or a puller's, has changed."""
         self._report = True
 
     def request(self) -> None:
         """Send the pulls and position reports that are due.
 
-        This comes last before messages leave, so that requests carry the latest state.
+        Call this right before messages are sent, so that the requests carry the latest state.
         """
         state, pull = self._state, self._pull
         if state.role is not self._role:
@@ -172,7 +172,7 @@ class Puller:
             self._ask(self.source)
 
     def _ask(self, source: NodeId, repeated: Pull | None = None) -> None:
-        """Send a pull for entries or for a part of a snapshot, which may repeat a lost one."""
+        """Send a pull for entries or a snapshot chunk; ``repeated`` is the pull being retried."""
         state, config = self._state, self._state.config
         if source != self._recorded_source:
             self._recorded_source = source
@@ -203,7 +203,7 @@ class Puller:
         return record is not None and record.last > self._state.log.last
 
     def _is_due_by_now(self, pull: Pull) -> bool:
-        """Return whether gossip shows that the source of a held-back pull now has new entries."""
+        """Return whether ``pull`` was waiting for new entries, which its source now has."""
         return (
             pull.patience is None
             and self._is_ahead(pull.source)
@@ -377,7 +377,7 @@ class Puller:
         return is_there and self._state.now >= until
 
     def _overtaken(self, source: NodeId) -> bool:
-        """Return whether to switch from ``source`` to the leader or a better place in a chain."""
+        """Return whether to leave ``source`` for the leader or for a better source in the chain."""
         leader, limits_chains = self._state.leader, self._limits_chains
         if leader is None or (leader == source and not limits_chains):
             return False
@@ -395,7 +395,7 @@ class Puller:
         return is_out
 
     def _deny(self, source: NodeId) -> None:
-        """Stop pulling from ``source`` for a while, longer each time."""
+        """Stop pulling from ``source`` for a while, with exponential backoff."""
         config = self._state.config
         _, wait = self._denied.get(source, NOT_DENIED)
         wait = Nanos(
@@ -407,12 +407,12 @@ class Puller:
 
 @dataclass(slots=True)
 class HeldPull:
-    """A pull that waits for its answer.
+    """A pull that this node has received and not yet answered (a long poll).
 
     Attributes:
         term: The term of its sender.
-        deadline: The latest time for the answer. The sender says how long it waits; once the commit
-            point has moved, the answer is due sooner.
+        deadline: The latest time to answer. It starts as the wait that the puller allows, and moves
+            earlier when our commit point gets ahead of the puller's.
         matched: True if both logs had the same end when the pull arrived.
     """
 
@@ -436,13 +436,13 @@ class Source:
         self._snapshots = SnapshotSource(state)
         self._held: dict[NodeId, HeldPull] = {}
         self._seen: tuple[Position, LogIndex, Term] | None = None
-        """The state of the log, commit point and term when all held pulls were last examined."""
+        """Our last position, commit index and term when the waiting pulls were last checked."""
         self.wake_at = NEVER
         self.is_asked = False
-        """True if there may be something to ``answer``."""
+        """True if ``answer`` may have work to do."""
 
     def on_pull(self, message: Message, asked: PullEntries) -> None:
-        """Hold a pull until there is news. A newer pull of the same node replaces it."""
+        """Hold a pull until there is something new to send, replacing the sender's older one."""
         wait = min(asked.wait, self._state.config.pull_wait_ns)  # Our own limit holds, too.
         deadline = Nanos(self._state.now + wait)
         matched = asked.last == self._state.log.last

@@ -18,7 +18,7 @@ class SnapshotReceiver:
        so a transfer resumes after a loss, even from another source: snapshots at the same position
        have the same image.
     2. A chunk of a different snapshot restarts the transfer.
-    3. Only an image with the announced digest is handed out.
+    3. A complete image is accepted only if it matches the digest that the source announced.
     """
 
     def __init__(self) -> None:
@@ -36,7 +36,7 @@ class SnapshotReceiver:
     def is_wanted(self, source: NodeId) -> bool:
         """Return whether ``source`` is the node whose snapshot we need.
 
-        Other nodes may still have the entries that it has compacted.
+        We ask other nodes for entries instead, since they may not have compacted them yet.
         """
         return self._source == source
 
@@ -102,8 +102,8 @@ class _Serving:
 class SnapshotSource:
     """The sending end.
 
-    A puller keeps getting the snapshot that it began with, even if a newer one is taken, unless it
-    has been silent for so long that it must have given up.
+    A transfer continues with the snapshot that it began with, even if we take a newer one. We
+    forget the transfer if the puller is silent for twice the longest election timeout.
     """
 
     def __init__(self, state: NodeState) -> None:

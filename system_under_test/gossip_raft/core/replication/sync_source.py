@@ -1,10 +1,10 @@
-"""Choose whom to pull from when the number of children, or the depth of chains, is limited.
+"""Choose a sync source when the children (pullers) per node or the depth of chains are limited.
 
 The choice rests on the gossip map, which is only a hint (PROTOCOL D3): a wrong choice costs time,
 but any source leaves the log sound. If all nodes choose simultaneously from the same accurate map:
 
-1. No cycle forms: a source is never behind its child, and at equal positions it is nearer to the
-   leader.
+1. No cycle forms: a source's log is never behind its child's, and if both logs are equally long,
+   the source is fewer hops from the leader.
 2. A node keeps its source if it can, so that the topology is stable. It leaves a working source
    only for the leader, or for one that is no deeper and has a much shorter round trip.
 3. A limit is exceeded if a node would otherwise have no source.
@@ -26,8 +26,8 @@ class Chains:
     """The chains of nodes that pull from each other, as one node sees them.
 
     Attributes:
-        members: In the order that all nodes agree on: if a node has too many children, the last
-            ones must go.
+        members: All members, in an order that all nodes agree on. If a node has too many children,
+            those that come last in this order must find another source.
         sources: The source of each node that is not suspected, our own choice included.
         leader: The root, which pulls from nobody.
         children_max, depth_max: ``None`` means no limit; the leader's children have depth 1.
@@ -58,8 +58,8 @@ class Chains:
     def place(self, node: NodeId) -> int | None:
         """Return how many steps ``node`` is below the leader.
 
-        ``None`` means that it, or a node on the way up, has no path to the leader within
-        ``children_max`` and ``depth_max``.
+        Return ``None`` if its chain does not reach the leader, or exceeds ``children_max`` or
+        ``depth_max``.
         """
         depth = 0
         while node != self.leader:
@@ -91,12 +91,12 @@ def choose_within_limits(
     usable: Collection[GossipRecord],
     distances: Mapping[NodeId, Nanos],
 ) -> NodeId:
-    """Return the source for ``own``, whose log ends with ``last``; the leader is among ``usable``.
+    """Choose a source among ``usable`` for the node ``own``, whose log ends at ``last``.
 
-    That is the leader if it has room. Otherwise it is the current source, if that is within the
-    limits and no equally good source has a much shorter round trip (``distances``). Otherwise it is
-    the best source with room: fewest steps from the leader, then nearest, then fewest children. If
-    no node has room, it is the leader anyway.
+    ``usable`` must include the leader, which is chosen if it has room for another child. Otherwise
+    keep the current source, unless it breaks a limit or an equally good source has a much shorter
+    round trip (``distances``). Otherwise take the best source with room: fewest hops from the
+    leader, then nearest, then fewest children. If no node has room, return the leader anyway.
     """
     leader, current = chains.leader, chains.sources.get(own)
     if chains.has_room(leader, own):

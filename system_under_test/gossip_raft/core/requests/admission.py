@@ -1,4 +1,4 @@
-"""Decide which requests a node accepts: none that is too large, has expired, or overloads it.
+"""Admission control: refuse requests that are too large, have expired, or would overload a node.
 
 A refusal is definite (``Unavailable``): nothing was appended, and nothing will be.
 """
@@ -33,7 +33,7 @@ def bytes_held(message: Message) -> int:
 
 
 def deadline_of(request: PutEntries | ReadKeys, now: Nanos) -> Nanos | None:
-    """Return the deadline on the clock that shows ``now``; ``None`` if the client waits forever."""
+    """Return the deadline of ``request`` if it arrives at ``now``; ``None`` if it has none."""
     return None if request.expires_in is None else Nanos(now + request.expires_in)
 
 

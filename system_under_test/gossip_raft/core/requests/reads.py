@@ -61,7 +61,7 @@ class Reads:
         self._admission = Admission(state)
         self.lease = Lease(state, gossip)
         self.waiting: deque[WaitingRead] = deque()
-        """The reads that wait. While there are any, the leader must call ``proceed``."""
+        """The reads not yet answered. While there are any, the leader must call ``proceed``."""
         self._confirmed: dict[NodeId, RequestId] = {}
         self._round: RequestId | None = None
         state.when_leadership_ends.append(self._abandon)
@@ -95,7 +95,7 @@ class Reads:
         state.outbox.answer(message.source, message.request, answer)
 
     def on_heartbeat_reply(self, message: Message) -> None:
-        """Count a confirmation, if the peer was in our term when it answered (PROTOCOL D7)."""
+        """Count the reply as confirming our leadership, if sent in our term (PROTOCOL D7)."""
         state = self._state
         if not state.leads or not state.rules.is_confirmation(message, state.term):
             return
@@ -116,7 +116,7 @@ class Reads:
             self._round = self._gossip.broadcast()
 
     def proceed(self) -> None:
-        """Start the next round if reads wait for one, and answer the reads that may be answered."""
+        """Answer the reads that are ready, and send heartbeats to confirm the others if needed."""
         if not self.waiting or not self._state.leads:
             return
         self._note_index()
@@ -129,7 +129,7 @@ class Reads:
             self._settle(self.waiting.popleft())
 
     def _answer_by_lease(self) -> None:
-        """Answer the reads that asked for a lease, so that they do not wait behind others."""
+        """Answer lease reads ahead of the other waiting reads, if the lease is held."""
         rules = self._state.rules
         for waiting in self.waiting:
             if rules.may_use_lease(waiting.read.consistency):
@@ -164,7 +164,7 @@ class Reads:
         self._state.outbox.answer(waiting.source, waiting.request, unavailable)
 
     def _needs_round(self) -> bool:
-        """Return whether to start a round.
+        """Return whether to send a new round of heartbeats to confirm our leadership.
 
         Only one round runs at a time; it serves all reads that arrived before it began.
         """

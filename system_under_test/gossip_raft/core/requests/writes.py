@@ -49,7 +49,7 @@ class Writes:
     """The part of a node that handles writes.
 
     1. Success is reported only for the exact entry, (term, index), once it is applied.
-    2. Clients that wait when leadership ends hear ``Lost``: the write may or may not take effect.
+    2. When leadership ends, waiting clients get ``Lost``: their writes may or may not take effect.
     3. A refused write was never appended, and an appended write is never refused.
     """
 
@@ -117,7 +117,11 @@ class Writes:
                     self._tell(waiter, Lost("the deadline passed before the entry was committed"))
 
     def _known(self, session: Session) -> Results | Lost | Position | None:
-        """Return a repeated request's answer, or its log position if pending; ``None`` if new."""
+        """Look up a request that may be a retry.
+
+        Return its answer if it was applied or is outdated, its log position if it is appended but
+        not yet applied, and ``None`` if it is new.
+        """
         rules = self._state.rules
         first = self._machine.answer_of(session.client)
         if first is not None and rules.is_repeat(session.sequence, first.sequence):
@@ -144,8 +148,8 @@ class Writes:
     def _refer(self, message: Message, put: PutEntries) -> None:
         """Handle a write that we cannot append, as we do not lead.
 
-        It is passed on if it is to be acknowledged elsewhere. Otherwise the answer names the
-        leader.
+        If it has ``acknowledge_to`` and comes from a client, forward it to the leader. Otherwise,
+        or if no leader is known, answer ``NotLeader``.
         """
         outbox, rules, address = self._state.outbox, self._state.rules, put.acknowledge_to
         leader = rules.leader_hint(self._state.leader)
@@ -162,7 +166,7 @@ class Writes:
             outbox.answer(message.source, message.request, NotLeader(leader))
 
     def _begin_term(self) -> None:
-        """Find in the log which requests are under way, when this node has become the leader."""
+        """Rebuild ``_pending`` from the unapplied entries, once per term of our leadership."""
         state = self._state
         if self._leads_term == state.term:
             return
