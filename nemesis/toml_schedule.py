@@ -90,7 +90,7 @@ class _Table:
         if field not in self._table and default is not None:
             return default
         if field not in self._table:
-            raise self._wrong(field, "is missing; it says when the fault begins")
+            raise self._wrong(field, "is missing; set it to the time at which the fault begins")
         value = _duration(self._table[field], self._text, (*self._place, field))
         if value < 0:
             raise self._wrong(field, f"{self._table[field]!r} is negative")

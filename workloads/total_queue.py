@@ -42,7 +42,7 @@ class TotalQueueOptions(QueueOptions):
     )
     concurrency_per_key_max: int = option(1000, "limit on calls in flight on one queue", least=1)
     dequeues_percent: int = option(50, "percentage of dequeues", most=100)
-    duplicates: Duplicates = option(Duplicates.FORBIDDEN, "rule for elements that come out twice")
+    duplicates: Duplicates = option(Duplicates.FORBIDDEN, "permission to dequeue an element twice")
 
     @property
     def converges(self) -> bool:

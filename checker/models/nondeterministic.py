@@ -20,9 +20,10 @@ class Specification(Protocol[State]):
     """The minimal interface of a user's own model: an ``initial`` state and a ``step`` function.
 
     ``step`` returns the state afterwards, a ``Choice`` of states, or an ``Inconsistent`` that says
-    why the answer is impossible; ``outcome`` is None for an indeterminate call. A specification may
-    also have ``name``, ``describe`` and ``observes_only``, as a ``Model`` does. An object that has
-    all three is a ``Model``, whose ``step`` must not return a ``Choice``.
+    why the answer is impossible; ``outcome`` is None for an indeterminate call.
+
+    The attributes ``name``, ``describe`` and ``observes_only`` are optional. An object that defines
+    all of them is treated as a full ``Model``, and then its ``step`` must not return a ``Choice``.
     """
 
     @property

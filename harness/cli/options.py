@@ -132,9 +132,7 @@ AroundOption = Annotated[
 ]
 WithinOption = Annotated[
     float,
-    typer.Option(
-        help="Milliseconds to show before and after the operation or failure of --around."
-    ),
+    typer.Option(help="Milliseconds to show before and after the moment that --around selects."),
 ]
 PruneOption = Annotated[
     bool,

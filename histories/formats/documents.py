@@ -1,4 +1,4 @@
-"""Read a file of EDN or JSON as a sequence of values, in one vector or one after another."""
+"""Read the values of an EDN or JSON file, whether or not one vector encloses them."""
 
 from __future__ import annotations
 

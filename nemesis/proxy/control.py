@@ -309,7 +309,7 @@ class ProxyLayer:
             proxy.mend()
 
     def _accept_shared(self) -> None:
-        """Accept the connections waiting at shared addresses, before the conditions change."""
+        """Accept pending connections (see ``shared_address``) while a fault is still active."""
         for listener in self._shared.values():
             listener.accept()
 

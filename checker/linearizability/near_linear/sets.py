@@ -437,10 +437,10 @@ def _one_by_one(  # type: ignore[no-untyped-def]
 def _sum_up(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, completed, argument, truth, by_value, named, step
 ):
-    """Record in ``by_value`` which operations added, removed or may have removed each element.
+    """Fill ``by_value`` with the operations that added, removed or saw each element.
 
-    Among the operations that prove an element was in the set, also record the first to complete and
-    the last to begin. Return ``_FINE``, ``_AMBIGUOUS``, ``_PHANTOM`` or ``_TWICE``.
+    Return ``_AMBIGUOUS`` if an element may have been added twice, ``_PHANTOM`` if one was seen but
+    never added, ``_TWICE`` if one was removed twice, and otherwise ``_FINE``.
     """
     adder, remover, maybe, added_by, there_until, adders = by_value
     for at in range(low, high):
