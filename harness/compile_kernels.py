@@ -16,7 +16,7 @@ from hearsay.checker.linearizability.near_linear.choose import dispatch
 from hearsay.checker.models.catalogue import FORMS, MODELS
 from hearsay.checker.transactions.checker import WORKLOADS, TransactionChecker
 from hearsay.checker.transactions.polygraph.decide import DEMANDS
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.verdict import Invalid, Valid
 from hearsay.harness.kernel_cache import use_kernel_cache
 from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Invoked
@@ -33,7 +33,7 @@ SKEWED: Final = 20_000
 """The number of transactions in ``_write_skews``; smaller histories do not use the kernels."""
 
 BLIND: Final = 100
-"""The number of transactions in ``_fractured_read`` that write without reading."""
+"""The number of transactions with blind writes in ``_fractured_read`` and ``_out_of_order``."""
 
 
 def compile_kernels() -> int:
@@ -66,6 +66,8 @@ def compile_kernels() -> int:
     for level in DEMANDS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
         assert isinstance(verdict, Invalid), "the search for an order must run to its end"
+    verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
+    assert isinstance(verdict, Valid), "an order must be found by executing the transactions"
     return len(files) + len(WORKLOADS)
 
 
@@ -116,6 +118,26 @@ def _fractured_read() -> History:
         )
         for index, (call, outcome) in enumerate([*written, read])
     )
+
+
+def _out_of_order() -> History:
+    """Return serializable blind writes and reads that end in another order than they ran."""
+    held: dict[str, int] = {}
+    ops = []
+    for index in range(BLIND):
+        read, written = f"k{index % 5}", f"k{index * index % 7}"
+        outcome, held[written] = Ok((held.get(read),)), index
+        ops.append(
+            Op(
+                index=index,
+                process=ProcessId(index),
+                call=Txn("", (Read(read), Write(written, index))),
+                outcome=outcome,
+                invoked=Nanos(0),
+                completed=Nanos(1 + index + index * 7 % 10),
+            )
+        )
+    return History.of(ops)
 
 
 if __name__ == "__main__":
