@@ -28,6 +28,7 @@ def test_a_history_that_is_right_by_construction_is_linearizable(history: Histor
         assert is_linearizable(part.ops, MODEL)
 
 
+@pytest.mark.hypothesis
 def test_a_history_that_is_not_is_found_and_shrinks_to_one_read() -> None:
     wrong = find(
         histories(REGISTER, ops_max=6),
