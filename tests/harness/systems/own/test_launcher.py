@@ -22,14 +22,14 @@ from tests.processes import wait_until_dead
 
 pytestmark = pytest.mark.live
 
-CHANGES_USER = "import os, socket, sys, time; os.setgid(65534); os.setuid(65534)\n"
+CHANGES_USER = "import os; os.setgid(65534); os.setuid(65534)\n"
 STARTS_OTHERS = """
-import os, time
+import os, signal
 for own_session in (False, True):
     if os.fork() == 0:
         if own_session:
             os.setsid()
-        time.sleep(1e6)
+        signal.pause()
 """
 HIDES_A_CHILD = """
 import subprocess, sys
@@ -46,8 +46,8 @@ server.listen()
 while True:
     server.accept()
 """
-GOES_INTO_THE_BACKGROUND = "import os, time\nif os.fork(): os._exit(0)\nos.setsid()\n"
-WAITS = "import time; time.sleep(1e6)"
+GOES_INTO_THE_BACKGROUND = "import os\nif os.fork(): os._exit(0)\nos.setsid()\n"
+WAITS = "import signal; signal.pause()"
 
 
 class Program(System):

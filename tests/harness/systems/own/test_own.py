@@ -125,8 +125,8 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
     ("does", "code", "said"),
     [
         (
-            "import subprocess, time\n"
-            "        wait = 'import time; time.sleep(1e6)'\n"
+            "import subprocess\n"
+            "        wait = 'import signal; signal.pause()'\n"
             "        subprocess.Popen([sys.executable, '-c', wait, __file__])\n"
             "        sys.exit(0)",
             2,
@@ -135,7 +135,7 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
         ("if isinstance(call, CompareAndSet): raise NotImplementedError", 3, "calls of 'cas' was"),
         pytest.param(
             "self.calls = getattr(self, 'calls', 0) + 1\n"
-            "        if self.calls > 5: __import__('time').sleep(1e9)",
+            "        if self.calls > 5: __import__('threading').Event().wait()",
             2,
             "The run is incomplete: --system: your code blocks the event loop",
             marks=pytest.mark.deep,

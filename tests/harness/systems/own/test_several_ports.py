@@ -17,7 +17,7 @@ from hearsay.system_under_test.control import Link
 pytestmark = pytest.mark.live
 
 GREETS = """
-import socket, sys, threading, time
+import contextlib, socket, sys, threading
 
 client, peer, name, *addresses = sys.argv[1:]
 heard = set()
@@ -37,12 +37,9 @@ def hear(connection):
 def greet(address):
     host, port = address.split(":")
     while True:
-        try:
-            connection = socket.create_connection((host, port))
+        with contextlib.suppress(OSError), socket.create_connection((host, port)) as connection:
             connection.sendall(name.encode())
-            connection.recv(1)  # Until the other side is gone.
-        except OSError:
-            time.sleep(0.05)
+            connection.recv(1)  # Until the other side is gone, or the proxy finds nobody there.
 
 def tell(connection):
     connection.sendall(" ".join(sorted(heard)).encode())
