@@ -38,17 +38,17 @@ def test_a_correct_cluster_is_judged_valid(workload: str) -> None:
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_no_correct_cluster_is_ever_accused(workload: str, depth: int) -> None:
-    runs, undecided = 30 * depth, 0
-    for seed in range(runs):
+def test_no_correct_cluster_is_ever_accused(workload: str, histories: int) -> None:
+    undecided = 0
+    for seed in range(histories):
         config, manners = draw_run(workload, seed)
         verdicts = judged_in_memory(config, manners)
         verdict = combine(verdicts.values())
         assert not isinstance(verdict, Invalid), (seed, config, manners, verdict)
         undecided += isinstance(by_workload(verdicts), Inconclusive)
     # Some runs are too short for any verdict, but few.
-    print(f"{workload}: {runs} runs, {undecided} inconclusive")
-    assert undecided <= 5 + 0.4 * runs
+    print(f"{workload}: {histories} runs, {undecided} inconclusive")
+    assert undecided <= 5 + 0.4 * histories
 
 
 def shows(defect: Defect, workload: str) -> bool:
