@@ -16,7 +16,9 @@ from hearsay.harness.campaign.task import Task
 from hearsay.harness.cli.running.zoo import SHRUNK
 from hearsay.harness.judged_run import judged_simulated
 from hearsay.harness.judging.diagnosis import Diagnosis
+from hearsay.harness.judging.stalls import MATCH
 from hearsay.harness.judging.traced import Found
+from hearsay.harness.judging.wrong_copies import COMPARE
 from hearsay.harness.report.data import AnomalySpan, span_of
 from hearsay.harness.run.client_log import Attempt
 from hearsay.harness.run.store import RunStore
@@ -269,3 +271,15 @@ def test_planted_bugs_are_diagnosed(
     done = judged_simulated(store, simulate(task.plan()), task.command(), check_seconds=60)
     assert isinstance(done.verdict, Invalid)
     assert any(said in anomaly.diagnosis for anomaly in done.verdict.anomalies)
+
+
+@pytest.mark.parametrize(
+    ("bug", "rule"),
+    [("unchecked-pull", COMPARE), ("first-index-is-none", MATCH)],
+    ids=["who told of the commit", "how the pulls failed"],
+)
+def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
+    simulated = simulate(read_regression(SHRUNK / f"{bug}.json").plan)
+    verdict = judged_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).verdict
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].rule == rule
