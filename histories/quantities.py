@@ -1,8 +1,9 @@
-"""Write numbers and durations as text for people."""
+"""Write numbers, durations and lists as text for people."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from hearsay.histories.op import SECOND
@@ -16,6 +17,11 @@ _SINGULAR_CLAUSES: Final = {
     " that name ": " that names ",
     " that also write": " that also writes",
 }
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return ``x``, ``x and y`` or ``x, y and z``."""
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
 def counted(number: int, noun: str) -> str:

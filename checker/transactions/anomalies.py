@@ -24,9 +24,10 @@ from hearsay.checker.transactions.kernels import (
     RW,
     WR,
 )
-from hearsay.checker.transactions.words import Words, listed
+from hearsay.checker.transactions.words import Words
 from hearsay.checker.verdict import Anomaly, Dependency
 from hearsay.histories.notation import describe_key
+from hearsay.histories.quantities import listed
 from hearsay.histories.txn_columns import FAILED, READ, TxnColumns
 
 _ADYA: Final = "Adya 1999"

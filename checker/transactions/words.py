@@ -10,6 +10,7 @@ from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, RW, WR, WW, WW_INFERRED
 from hearsay.histories.notation import clock_for_times, describe_key, describe_value
 from hearsay.histories.op import Nanos
+from hearsay.histories.quantities import listed
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
 _LIST_SHOWN: Final = 12
@@ -18,11 +19,6 @@ _STEPS_SHOWN: Final = 5
 """A transaction with more micro-operations is abridged to those on the relevant keys."""
 
 _ASSUMED: Final = " (by the order assumed for each key)"
-
-
-def listed(names: Sequence[str]) -> str:
-    """Return ``x``, ``x and y`` or ``x, y and z``."""
-    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
 class Words:

@@ -14,6 +14,7 @@ from hearsay.histories.cluster.trace import (
     Truncated,
 )
 from hearsay.histories.op import SECOND
+from hearsay.histories.quantities import listed
 
 T = TypeVar("T")
 E = TypeVar("E", bound=NodeEvent)
@@ -103,5 +104,4 @@ def seconds(at: int) -> str:
 
 def names(nodes: Iterable[str]) -> str:
     """List nodes in a sentence: "n0, n1 and n2"."""
-    *others, last = sorted(nodes)
-    return f"{', '.join(others)} and {last}" if others else last
+    return listed(sorted(nodes))

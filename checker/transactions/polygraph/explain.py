@@ -13,7 +13,8 @@ from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW, WR, WW
 from hearsay.checker.transactions.polygraph.problem import answered_outside
-from hearsay.checker.transactions.words import Words, listed
+from hearsay.checker.transactions.words import Words
+from hearsay.histories.quantities import listed
 from hearsay.histories.txn_columns import WRITE
 
 _TOTAL: Final = ("serial", "snapshot")
