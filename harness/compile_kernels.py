@@ -35,6 +35,9 @@ SKEWED: Final = 20_000
 BLIND: Final = 100
 """The number of transactions with blind writes in ``_fractured_read`` and ``_out_of_order``."""
 
+CONCURRENT: Final = 16
+"""The number of writes in ``_hard_violation``; with fewer, the search needs no larger tables."""
+
 
 def compile_kernels() -> int:
     """Run every algorithm once, which compiles its kernels; return the number of histories used."""
@@ -56,6 +59,7 @@ def compile_kernels() -> int:
             for traced in (False, True):
                 search_window(part.ops, model, Budget(), traced=traced)
             Refuter(part.ops, model).refutes(range(len(part.ops)), Budget())
+    search_window(_hard_violation(), MODELS["register"](None), Budget())
     with TemporaryDirectory() as directory:
         scan_journal(_journal(Path(directory) / "journal.jsonl"), lambda _: None)
     in_json("{:type :ok}")
@@ -69,6 +73,26 @@ def compile_kernels() -> int:
     verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
     assert isinstance(verdict, Valid), "an order must be found by executing the transactions"
     return len(files) + len(WORKLOADS)
+
+
+def _hard_violation() -> list[Op]:
+    """Return many concurrent writes and reads, and then two reads that contradict each other.
+
+    The search must backtrack and enlarge its tables, which compiles the kernels that do so.
+    """
+    writes = [(Write("x", n), Ok()) for n in range(CONCURRENT)]
+    reads = [(Read("x"), Ok((n,))) for n in range(CONCURRENT)]
+    return [
+        Op(
+            index=index,
+            process=ProcessId(index),
+            call=call,
+            outcome=outcome,
+            invoked=Nanos(0 if index < 2 * CONCURRENT else index * 10),
+            completed=Nanos(index * 10 + 5),
+        )
+        for index, (call, outcome) in enumerate([*writes, *reads, *reads[:2]])
+    ]
 
 
 def _journal(path: Path) -> Path:

@@ -248,7 +248,8 @@ class _Tables:
         self.longs[scanner.ANSWERED_BY, op] = self.events
 
     def _number(self, value: Value) -> int:
-        text = np.frombuffer(msgspec.json.encode(value), dtype=np.uint8)
+        # A read-only array is another type to numba, which would compile the kernel again.
+        text = np.frombuffer(bytearray(msgspec.json.encode(value)), dtype=np.uint8)
         self.kept = _widened(self.kept, int(self.state[scanner.BYTES]) + text.size + 1)
         return int(
             scanner.intern_text(text, 0, text.size, self.state, self.kept, self.ends, self.slots)
