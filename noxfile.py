@@ -24,7 +24,7 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
 WAITING = ("-n", str(len(os.sched_getaffinity(0)) * 3 // 2))
-"""Use more workers than cores, because tests of live clusters mostly wait for something."""
+"""Options for more pytest workers than cores, because tests of live clusters mostly wait."""
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
 PROPERTIES = (
@@ -35,7 +35,7 @@ PROPERTIES = (
     "tests/workloads",
     "tests/harness/test_every_workload.py",
 )
-"""Tests that are mostly property-based, and run all night long."""
+"""The mostly property-based tests, which the session ``nightly`` runs with new examples."""
 DRAWING = ("-m", "hypothesis and not live")
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
 PURE = (
@@ -48,7 +48,7 @@ PURE = (
     "tests/system_under_test/gossip_raft/simulation",
 )
 NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
-"""Leaves out the two files in ``PURE`` that simulate hundreds of clusters."""
+"""Options that keep two slow files out of ``nox -s quick``; they simulate hundreds of clusters."""
 DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redis-server")
 """Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
 TYPED = ("hearsay", "benchmarks")
@@ -82,7 +82,7 @@ def browser(session: nox.Session) -> None:
     if shutil.which("npm"):
         session.run(PYTHON, "-m", "hearsay.harness.report.bundle", "--check")
     else:
-        session.log("no npm: the report's script is not compared with its modules")
+        session.log("npm is missing: not checking that report.js is up to date with its sources")
     session.run(PYTHON, "-m", "pytest", "-m", "browser", "tests/harness", *session.posargs)
 
 
@@ -105,7 +105,7 @@ def _install(session: nox.Session, *packages: str) -> None:
 
 @nox.session
 def lint(session: nox.Session) -> None:
-    """Run ruff and mypy --strict, and check the generated protos and what is committed."""
+    """Run ruff and mypy --strict; check for stale protos and files that do not belong in git."""
     session.run(PYTHON, "-m", "ruff", "format", "--check", ".")
     session.run(PYTHON, "-m", "ruff", "check", ".")
     session.run(PYTHON, "-m", "mypy", *TYPED, "tests", "noxfile.py")
@@ -131,9 +131,10 @@ def conformance(session: nox.Session) -> None:
     runner = Path(named) / "run.py"
     if not named or not runner.is_file():
         session.skip(
-            f"{runner} is not there: name the collection's folder, 'nox -s conformance -- FOLDER'"
+            f"{runner} does not exist: name the folder with other projects' histories "
+            "(nox -s conformance -- FOLDER)"
             if named
-            else "only our corpus: no folder of other projects' histories was named "
+            else "checked only our own histories: no folder of other projects' histories was named "
             "(nox -s conformance -- FOLDER, or HEARSAY_CONFORMANCE)"
         )
     session.run(PYTHON, str(runner), "--command", f"{HEARSAY} check")
@@ -165,9 +166,10 @@ def bench(session: nox.Session) -> None:
 
 @nox.session
 def nightly(session: nox.Session) -> None:
-    """Run an hour of new seeds, and write one page; arguments go to ``hearsay campaign``.
+    """Run the nightly campaign (an hour of new seeds); arguments go to ``hearsay campaign``.
 
-    Then run property tests with new examples, and many more random histories.
+    The campaign writes an HTML summary. Then run property tests with new examples, and many more
+    random histories.
     """
     session.run(HEARSAY, "campaign", "campaigns/nightly.toml", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "nightly"}
@@ -193,7 +195,8 @@ def endurance(session: nox.Session) -> None:
 def definition(session: nox.Session) -> None:
     """Compare the checkers with brute force on 100,000 small histories of every model.
 
-    Then judge as many runs of correct clusters, over all workloads: none may be invalid.
+    Then judge about 100,000 runs of correct clusters, spread over all workloads: none may be
+    invalid.
     """
     count = int([*session.posargs, "100000"][0])
     models = "tests/checker/linearizability/test_many_small_histories.py"

@@ -1,14 +1,17 @@
 """Measure how fast histories are checked: ``python -m benchmarks.linearizability [NAME ...]``.
 
-Each case of the first table builds a history in memory, as columns: concurrent clients each make
-one call after another, and each operation takes effect at one random instant. Only the check is
-timed, with compiled kernels. A line shows CPU seconds (the best of several tries), operations per
-second, memory beyond that of the history, and the growth: the exponent k in time ~ operations^k,
-estimated from a history a tenth as long.
+There are three tables of results. The first shows how the time grows with the size of a history.
+Each case builds a history in memory, as columns: concurrent clients each make one call after
+another, and each operation takes effect at one random instant. Only the check is timed, with
+compiled kernels.
+
+A line shows CPU seconds (the best of several tries), operations per second, memory beyond that of
+the history, and the growth: the exponent k in time ~ operations^k, estimated from a history a
+tenth as long.
 
 The second table has registers with repeated values, crashed clients or wrong answers, and the third
 one (``--objects``) every kind of object for which Porcupine also has a model. The public function
-``check`` judges them from columns in memory, the form in which large files are read. Two times are
+``check`` judges them from columns in memory, as it would after loading a large file. Two times are
 shown: one until the verdict, and one that includes the explanation of a violation, because
 Porcupine explains nothing. ``--files MODEL FILE ...`` measures recorded histories in the same way.
 
@@ -89,7 +92,7 @@ CHECKED: Final = (
     Case(ops=100_000, clients=5),
     Case(ops=100_000, clients=25),
 )
-"""The cases of the second table."""
+"""Hard register histories to time: repeated values, crashed clients or wrong answers."""
 RACED: Final = tuple(
     dataclasses.replace(case, fault=fault)
     for case in (
@@ -99,7 +102,7 @@ RACED: Final = tuple(
     )
     for fault in (Fault.NOTHING, Fault.MIXED_UP)
 )
-"""The cases of the third table."""
+"""The histories to time with ``--objects``: each kind of object that Porcupine also models."""
 
 Judge: TypeAlias = Callable[[], object]
 """A function that runs the check to be timed; it returns a false value if the verdict is wrong."""
@@ -131,7 +134,7 @@ Prepare: TypeAlias = Callable[[int], Prepared]
 class Cost(Struct, frozen=True):
     """The cost of one check: CPU seconds, peak memory in bytes, and the verdict.
 
-    ``seconds`` leaves out the explanation of a violation, and ``explained`` includes it.
+    ``seconds`` is the time until the verdict; ``explained`` adds the time to explain a violation.
     ``porcupine`` is Porcupine's result, the reason why it gave none, or ``None`` if it was not run.
     """
 
@@ -143,7 +146,7 @@ class Cost(Struct, frozen=True):
 
 
 def in_columns(history: History) -> History:
-    """Convert ``history`` to columns, by writing a journal and reading it as a large file."""
+    """Convert ``history`` to columns: write it as a journal, and load that with the fast reader."""
     with TemporaryDirectory() as directory:
         path = Path(directory) / "journal.jsonl"
         write_journal(path, history.ops)
@@ -164,12 +167,16 @@ def _checked(case: Case, limit: float) -> Prepare:
 
 
 def _recorded(path: Path, model: str, limit: float) -> Prepare:
-    """Return a function that loads the history in ``path``, ignoring the requested size."""
+    """Return a ``Prepare`` function that loads ``path``, whatever number of ops it is asked for."""
     return lambda _: _prepared(read_history(path, FORMS[model]).history, model, limit, None)
 
 
 def _prepared(history: History, model: str, limit: float, wrong: type | None) -> Prepared:
-    """Prepare the check of ``history``; a verdict of the type ``wrong`` is turned into ``None``."""
+    """Prepare the check of ``history`` for timing.
+
+    ``wrong`` is the verdict class that this history must not get, if known. The prepared check
+    returns ``None`` for such a verdict, which makes the benchmark fail.
+    """
     history = in_columns(history)
 
     def judge() -> Verdict | None:
@@ -211,7 +218,7 @@ CASES: Final[Mapping[str, Prepare]] = MappingProxyType(
         "priority-queue": _near_linear(lambda ops: queue(ops, "least"), "priority-queue"),
         "unordered-queue": _near_linear(lambda ops: queue(ops, "first"), "unordered-queue"),
         "set by element": _near_linear(set_by_element, "set"),
-        "set read whole 5 times": _near_linear(set_read_whole, "set"),
+        "set with 5 full reads": _near_linear(set_read_whole, "set"),
         "list-append, 10,000 keys": _near_linear(
             lambda ops: lists(ops, keys=10_000), "list-append"
         ),
@@ -220,7 +227,7 @@ CASES: Final[Mapping[str, Prepare]] = MappingProxyType(
         "semaphore": _near_linear(semaphore, "semaphore"),
     }
 )
-"""The cases of the first table by name."""
+"""The histories for measuring how the time grows with size, by their command-line names."""
 
 
 def measure(
@@ -290,7 +297,10 @@ def _timed(judge: Judge) -> tuple[float, object]:
 
 
 def _is_repeated(turn: int, seconds: float) -> bool:
-    """Return whether a check that took ``seconds`` is quick enough for repetition ``turn``."""
+    """Return whether to time a check once more; slower checks get fewer repetitions.
+
+    ``turn`` counts the repetitions so far, and ``seconds`` is the best time among them.
+    """
     return seconds < (_LONG_S if turn < _REPEATS else _SHORT_S)
 
 
@@ -301,7 +311,7 @@ def _better(one: Timed | str | None, other: Timed | str) -> Timed | str:
 
 
 def _check_all(cases: Sequence[Case], program: Path | None, limit: float) -> None:
-    """Print a table in Markdown, as in ``docs/linearizability.md``."""
+    """Measure the check of each case; print verdicts, times and memory as a Markdown table."""
     _print_head("model", "operations", "clients", "crashed", "values", "answers")
     for case in cases:
         cost = measure(_checked(case, limit), case.ops, program, limit)
@@ -310,7 +320,7 @@ def _check_all(cases: Sequence[Case], program: Path | None, limit: float) -> Non
 
 
 def _check_files(model: str, files: Sequence[str], program: Path | None, limit: float) -> None:
-    """Print a table in Markdown, with a row for each file."""
+    """Measure the check of each file; print verdicts, times and memory as a Markdown table."""
     _print_head("file")
     for path in map(Path, files):
         _print_row(measure(_recorded(path, model, limit), 0, program, limit), path.name)
@@ -373,7 +383,7 @@ def main() -> None:
 
 
 def _grow(names: Sequence[str], ops: int) -> None:
-    """Print the first table: the speed of each case, and how its time grows with the size."""
+    """Print a table with the speed of each named case, and how its time grows with the size."""
     print(f"{'history':28}{'ops':>11}{'s':>9}{'ops/s':>13}{'MB':>8}{'growth':>8}")
     for name in names:
         small, large = (measure(CASES[name], count) for count in (ops // 10, ops))

@@ -19,7 +19,7 @@ CLIENTS = 10
 class Run:
     """A history under construction, one row per operation in order of invocation; see ``Columns``.
 
-    ``effects`` lists the row indices in the order in which the operations took effect.
+    ``effects`` is the linearization: the row indices, in the order in which the ops took effect.
     """
 
     invoked: Int64s
@@ -91,7 +91,7 @@ def _numbered(*names: str) -> Int64s:
 
 
 def register(ops: int, keys: int = 1) -> Run:
-    """Make reads and writes in equal parts; each write has its own value."""
+    """Make a register history, half reads and half writes; each write has its own value."""
     rng = np.random.default_rng(1)
     run = Run.of(ops, rng, keys)
     read, write = _numbered("read", "write")
@@ -189,7 +189,7 @@ def set_read_whole(ops: int, reads: int = 5) -> Run:
 
 
 def lists(ops: int, keys: int) -> Run:
-    """Make appends and reads in equal parts; every list that was read is stored in full."""
+    """Make a history of lists, half appends and half reads; each read returns the whole list."""
     rng = np.random.default_rng(6)
     run = Run.of(ops, rng, keys)
     append, read = _numbered("append", "read")
@@ -211,8 +211,8 @@ def lists(ops: int, keys: int) -> Run:
 def list_lengths(ops: int) -> tuple[Run, Int64s]:
     """Make appends and reads of one list, and keep only the length of each list that was read.
 
-    Also return an array like that of ``lists.places``. For a read it has the length of the list;
-    for an append, the position of the element.
+    Return the history, without the results of its reads, and an array with one number per op: the
+    length that a read saw, or the index of an appended element (``NO_VALUE`` if no read saw it).
     """
     rng = np.random.default_rng(7)
     run = Run.of(ops, rng)
@@ -228,7 +228,7 @@ def list_lengths(ops: int) -> tuple[Run, Int64s]:
 
 
 def counter(ops: int) -> Run:
-    """Make equally many reads and increments by one; an increment does not return the sum."""
+    """Make a counter history: half of the ops read, the others add 1 and return nothing."""
     rng = np.random.default_rng(8)
     run = Run.of(ops, rng)
     read, increment = _numbered("read", "increment")

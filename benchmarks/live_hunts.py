@@ -1,8 +1,8 @@
 """Compare random and coverage-guided live hunts: ``python -m benchmarks.live_hunts [BUG ...]``.
 
-A hunt makes live runs with one bug and all kinds of faults, until a run fails.  Both explorers hunt
-at the same time and begin with the same seed, so that they share the machine's load and their luck
-in the first run.  No two pairs of hunts share a seed.
+A hunt makes live runs with one bug and all kinds of faults, until a run fails.  An explorer chooses
+the faults, either at random or guided by coverage.  For a fair comparison, both explorers hunt at
+the same time and begin with the same seed.  No two pairs of hunts share a seed.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def _print_row(*cells: str) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bugs", nargs="*", default=BUGS, help="bugs to hunt")
-    parser.add_argument("--hunts", type=int, default=3, help="hunts for each bug and explorer")
+    parser.add_argument("--hunts", type=int, default=3, help="number of hunts per bug and strategy")
     parser.add_argument("--runs", type=int, default=6, help="give up after this many runs")
     chosen = parser.parse_args()
     use_kernel_cache()

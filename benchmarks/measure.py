@@ -1,4 +1,4 @@
-"""Measure writes in a closed loop, CPU time, and the disk."""
+"""Helpers that measure CPU time, disk speed, and writes sent in a closed loop."""
 
 from __future__ import annotations
 

@@ -39,13 +39,14 @@ class Fault(Enum):
     MADE_UP = "made up"
     """A read returns a value that nobody wrote."""
     STALE = "stale"
-    """A read returns a value that was written once, in the middle, and overwritten since."""
+    """A late read returns a value whose only write, halfway through, was long overwritten."""
     MIXED_UP = "mixed up"
     """Some reads return a random value, so only a search can decide if the history is valid."""
     WORN_OUT = "worn out"
-    """At the very end, reads see more changes of the value than crashed operations can explain.
+    """After all other calls, reads see the value change more often than it can.
 
-    The history is certainly wrong, but only counting the operations shows it.
+    By then, only indeterminate writes can still change it, each at most once. The history is
+    certainly wrong, but to prove that, a checker has to count those writes.
     """
 
 
@@ -54,7 +55,7 @@ class Case:
     """The kind of history to make.
 
     ``model`` is a name in ``benchmarks.objects``. ``values`` is the number of distinct values,
-    ``None`` to make each unique. ``crashed`` is the share of operations that crash.
+    ``None`` to make each unique. ``crashed`` is the share of indeterminate operations.
     """
 
     model: str = "cas-register"
@@ -94,7 +95,10 @@ def object_history(case: Case, seed: int) -> History:
 
 
 def _more_changes(ops: list[Op]) -> list[Op]:
-    """Return reads by a new client that see more value changes than there are crashed ops."""
+    """Return reads to append to ``ops`` that make the history invalid.
+
+    They return 0, 1, 0, 1, ..., with more changes than the indeterminate ops can account for.
+    """
     crashed = sum(isinstance(op.outcome, Indeterminate) for op in ops)
     end = max(op.completed for op in ops if op.completed != FOREVER)
     process = ProcessId(1 + max(op.process for op in ops))
@@ -112,7 +116,7 @@ def _more_changes(ops: list[Op]) -> list[Op]:
 
 
 def _mix_up(ops: list[Op], rng: random.Random) -> None:
-    """Replace the answers of three late operations by those of random calls of the same kind."""
+    """Give three ops near the end of the history the answers of random calls of the same kind."""
     late = range(int(0.95 * len(ops)), len(ops))
     telling = [at for at in late if _tells(ops[at].outcome)]
     for at in telling[:3]:

@@ -45,7 +45,7 @@ class Turn:
         return self.number if self.values is None else self.rng.randrange(self.values)
 
     def old_value(self) -> int:
-        """Return a value that may have been written before."""
+        """Return a value to look for or compare with; an earlier call may have written it."""
         return self.number // 2 if self.values is None else self.rng.randrange(self.values)
 
 

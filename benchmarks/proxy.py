@@ -43,12 +43,12 @@ BULK_BYTES = 512 << 20
 
 
 RELAYED = Meddled(Meddling.FAIL, methods=("Never",))
-"""A condition that makes the relay look at every call, but changes none."""
+"""A condition that matches no gRPC call, so the proxy parses every call but changes none."""
 
 
 @dataclass(slots=True)
 class Measured:
-    """The measurements of one path between client and server, over all turns."""
+    """All samples taken on one path between client and server, such as the direct one."""
 
     round_trips_ns: list[int] = field(default_factory=list)
     bytes_per_s: list[float] = field(default_factory=list)
@@ -105,7 +105,7 @@ async def _bytes_turn(client: Peer, measured: Measured, address: Address) -> Non
 
 
 async def measure_calls(turns: int) -> dict[str, Measured]:
-    """Measure gRPC calls directly, through a proxy, and through a relay."""
+    """Measure gRPC calls on three paths: direct, proxied as bytes, and proxied call by call."""
     client, server = Peer(), Peer()
     try:
         host, port = await asked(server, serve_calls)
@@ -137,7 +137,7 @@ async def measure_calls(turns: int) -> dict[str, Measured]:
 
 def main(
     turns: Annotated[
-        int, typer.Option(help="Turns for each path; the paths alternate, so other load hits all.")
+        int, typer.Option(help="How often to measure each path (direct, proxied), taking turns.")
     ] = 10,
     connections: Annotated[int, typer.Option(help="Number of simultaneous connections.")] = 2_000,
 ) -> None:
@@ -153,17 +153,17 @@ def main(
             ("bulk, median turn", lambda m: sorted(m.bytes_per_s)[turns // 2] / 1e6, "MB/s"),
             ("connections that echo", lambda m: m.echoed, ""),
             ("opening them", lambda m: m.opening_ns / 1e6, "ms"),
-            ("one echo of each", lambda m: m.echoing_ns / 1e6, "ms"),
+            ("one echo on every connection", lambda m: m.echoing_ns / 1e6, "ms"),
         ),
     )
     best = max(found[PROXIED].bytes_per_cpu_s) / 1e6
-    print(f"bulk, per CPU second of the proxy: {best:,.0f} MB")
+    print(f"bulk data forwarded per CPU second of the proxy: {best:,.0f} MB")
     _print(
         asyncio.run(measure_calls(turns)),
         (
             ("gRPC call of 1 KiB, p50", lambda m: _share(m.calls_ns, 0.5) / 1e3, "us"),
             ("gRPC call of 1 KiB, p99", lambda m: _share(m.calls_ns, 0.99) / 1e3, "us"),
-            ("CPU time of the proxy per call, best turn", _cpu_us, "us"),
+            ("CPU time of the proxy per call, at best", _cpu_us, "us"),
         ),
     )
 

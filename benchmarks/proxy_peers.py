@@ -22,7 +22,7 @@ Address = tuple[str, int]
 
 ECHO: Final = b"e"
 SWALLOW: Final = b"s"
-"""A client's first byte picks the mode: ``ECHO`` returns its data, ``SWALLOW`` only confirms it."""
+"""A client's first byte: after ``ECHO`` the server sends all data back, after this only an ack."""
 PIECE: Final = 1 << 20
 DEADLINE_S: Final = 120.0
 _HOST: Final = "127.0.0.1"
@@ -40,7 +40,7 @@ class Peer:
 
     @property
     def answers(self) -> Connection:
-        """Return a connection that is readable when a task is done."""
+        """Return the pipe that becomes readable when a function sent with ``ask`` has returned."""
         return self._pipe
 
     def ask(self, work: Callable[..., Any], *arguments: Any) -> None:
@@ -160,7 +160,7 @@ def crowd(address: Address, count: int) -> tuple[int, int, int]:
     """Open ``count`` connections, then let all of them echo at once.
 
     Returns:
-        The number of connections that echoed, and the nanoseconds that opening and echoing took.
+        (number of connections that echoed, nanoseconds to open all, nanoseconds for all to echo).
     """
     before = now_ns()
     connections = [_connect(address, ECHO) for _ in range(count)]

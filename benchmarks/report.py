@@ -4,9 +4,9 @@
 
 It prints, for each size, what rendering costs, how large the page is, how long it takes to open,
 and the time between frames while the view moves for 120 frames: first over the whole run, where
-every operation is visible, then over a tenth of it. On a busy machine frames are late. The CPU time
-that all threads of the browser use for a frame is an upper bound for the frame time on an idle
-machine.
+every operation is visible, then over a tenth of it. Other load on the machine delays frames, so it
+also prints the CPU time that all threads of the browser use per frame. That is an upper bound for
+the time between frames on an idle machine.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ def main(arguments: list[str]) -> int:
             print(
                 f"{size:>10,} {rendered:>6.1f} s {document.stat().st_size / 1e6:>5.1f} MB"
                 f" {opened / 1e6:>5.0f} ms",
-                f"  whole {_frames(page, 0.98)}  tenth {_frames(page, 0.1)}",
+                f"  whole run {_frames(page, 0.98)}  zoomed 10x {_frames(page, 0.1)}",
             )
             page.close()
         browser.close()
@@ -88,16 +88,19 @@ def main(arguments: list[str]) -> int:
 
 
 def _frames(page: Page, share: float) -> str:
-    """Move the view; describe the time between frames and the browser's CPU time for each."""
+    """Move along the report's timeline; return frame times and CPU time per frame as text.
+
+    ``share`` is the fraction of the run that is visible at once.
+    """
     before = descendants_cpu_ns()
     times = sorted(page.evaluate(MOVED, [FRAMES, share]))
     computed = (descendants_cpu_ns() - before) / FRAMES
     ranks = [f"{percentile(times, rank):.0f}" for rank in (0.5, 0.95, 0.99)]
-    return f"{', '.join(ranks)} ms ({computed / 1e6:.1f} ms computing)"
+    return f"{', '.join(ranks)} ms ({computed / 1e6:.1f} ms CPU per frame)"
 
 
 def report_of(size: int) -> ReportData:
-    """Make the report of a valid run with faults, elections and commits all the time."""
+    """Make the report of a valid run of ``size`` ops, with faults and elections throughout."""
     history = _history(size)
     second = 1_000_000_000
     turn = SECONDS * second // FAULTS
@@ -142,7 +145,7 @@ def report_of(size: int) -> ReportData:
 
 
 def _history(size: int) -> History:
-    """Make a history of ``SECONDS`` with faults, each of which overlaps the next."""
+    """Make a history of ``size`` ops that lasts ``SECONDS`` seconds, with overlapping faults."""
     made = object_history(Case(ops=size, clients=20, values=None, crashed=0.002), seed=1)
     end = max(op.invoked for op in made.ops)
     scale = SECONDS * 1_000_000_000 / end

@@ -3,7 +3,7 @@
 The clients answer immediately and do nothing, so only our own overhead on one core is measured. The
 stages build on each other: first the workload's generator alone; then with the driver around it,
 which paces it as in every run; then with the journal, which writes two lines for each operation.
-The first line is handed to the operating system before the operation begins.
+That includes a system call per operation: its invocation is written out before the call is made.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ TARGET: Final = 30_000
 
 
 def answer(call: Call) -> Outcome:
-    """Return the outcome of a client that does nothing."""
+    """Return a canned ok outcome for ``call``, in place of asking a real system."""
     return Ok() if answers_with(call, 0) else Ok((None,))
 
 
@@ -53,7 +53,9 @@ def generate(config: RunOptions, ops: int) -> None:
     for now in range(ops):
         context = Context(Nanos(now), tuple(free), config.concurrency)
         step, generator = generator.next(context)
-        assert isinstance(step, Invoke), "with nothing in flight there is always a call"
+        assert isinstance(step, Invoke), (
+            "the generator must yield a call while all clients are idle"
+        )
         free.remove(step.process)
         free.append(step.process)
         done = Completion(Nanos(now), step.process, step.call, answer(step.call))
@@ -137,7 +139,7 @@ def main(
         seconds = fastest(work, rounds)
         table.add_row(name, f"{1e6 * seconds / ops:.1f}", f"{ops / seconds:,.0f}")
     Console().print(table)
-    Console().print(f"The target for the last stage is {TARGET:,} operations a second.")
+    Console().print(f"The target with driver and journal is {TARGET:,} operations a second.")
 
 
 if __name__ == "__main__":

@@ -76,7 +76,7 @@ def main(
     collect_seldom()  # The worker processes of ``hearsay simulate`` do the same.
     table = Table("nodes", "events", "ops", "simulating, s", "checking, s", "us per event")
     table.add_column("events/s")
-    table.add_column("virtual s per s")
+    table.add_column("virtual s per CPU s")
     for nodes in (3, 5):
         measure(plan_of(nodes, 0, rate))  # Compiles the kernels of the checkers.
         best = min(

@@ -16,13 +16,13 @@ import msgspec
 from benchmarks.measure import percentile
 
 STAGES: Final = (
-    ("client encodes, sends; leader decodes, steps, records", "sent", "appended"),
+    ("client sends the write, leader appends it in memory", "sent", "appended"),
     ("leader writes its log, fdatasync", "appended", "persisted"),
-    ("held pull is answered, follower decodes and appends", "persisted", "pulled"),
+    ("leader answers a waiting pull, follower appends", "persisted", "pulled"),
     ("follower writes its log, fdatasync", "pulled", "pulled_durable"),
     ("position is reported, leader counts and commits", "pulled_durable", "committed"),
     ("leader applies", "committed", "applied"),
-    ("leader records the answer", "applied", "answered"),
+    ("leader produces its reply", "applied", "answered"),
     ("reply reaches the client", "answered", "received"),
     ("all", "sent", "received"),
 )

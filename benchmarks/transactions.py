@@ -68,7 +68,7 @@ class Measured:
 def synthetic(txns: int, seed: int = 1) -> TxnColumns:
     """Make a serializable history of list transactions with 3 or 4 steps, overlapping in time.
 
-    Keys are used as in our own workload: 5 at a time, each for 40 writes.
+    As in our own workload, 5 keys are in use at a time, and a key is replaced after 40 writes.
     """
     rng = random.Random(seed)
     lists = [array("i") for _ in range(KEYS_ACTIVE)]
@@ -207,7 +207,10 @@ def _frozen(columns: TxnColumns) -> TxnColumns:
 
 
 def stale(columns: TxnColumns, reads: int, txns: range, seed: int = 2) -> TxnColumns:
-    """Return a copy in which ``reads`` random reads in ``txns`` miss their last 1 to 3 elements."""
+    """Return a copy in which some random reads miss the last 1 to 3 elements of their list.
+
+    ``reads`` is how many reads to make stale, and ``txns`` the transactions to pick them from.
+    """
     chance = np.random.default_rng(seed)
     count = np.diff(columns.seen_offset)
     inside = (np.arange(len(count)) >= columns.offset[txns.start]) & (
@@ -223,7 +226,7 @@ def stale(columns: TxnColumns, reads: int, txns: range, seed: int = 2) -> TxnCol
 
 
 def ops_of(columns: TxnColumns) -> Iterator[Op]:
-    """Yield the transactions as ``Op`` objects, each assigned to the first idle process."""
+    """Yield the transactions as ``Op`` objects, on processes chosen so that none overlap in one."""
     free: list[int] = []
     for t in range(len(columns.index)):
         began = int(columns.invoked[t])
@@ -292,7 +295,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
         columns = synthetic(size)
         yield _timed("from columns", size, lambda c=columns: _judged(c))  # type: ignore[misc]
         one = stale(columns, 10, range(size // 2, size))
-        yield _timed("ten stale reads, drawn", size, lambda c=one: _drawn(c))  # type: ignore[misc]
+        yield _timed("ten stale reads, with SVG", size, lambda c=one: _drawn(c))  # type: ignore[misc]
         many = stale(columns, size // 100, range(size))
         yield _timed("1 % stale reads", size, lambda c=many: _judged(c))  # type: ignore[misc]
         if size <= 100_000:
@@ -306,7 +309,7 @@ def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
         for model in BLIND_MODELS[0 if size <= 100_000 else 2 :]:
             yield _timed(f"blind writes, {model}", size, lambda c=columns, m=model: _decided(c, m))  # type: ignore[misc]
     part = stale(synthetic(20_000), 8_000, range(10_000))
-    yield _timed("20,000, 8,000 stale reads", 20_000, lambda: _judged(part))
+    yield _timed("8,000 stale reads", 20_000, lambda: _judged(part))
 
 
 def recorded(manifest: Path) -> Iterator[Measured]:
@@ -355,7 +358,7 @@ def _from_disk(columns: TxnColumns) -> Iterator[Measured]:
                 read = _timed(f"only read {name}", len(columns.index), lambda p=path: _read(p))  # type: ignore[misc]
                 journal_seconds = journal_seconds or read.seconds
                 ratio = read.seconds / journal_seconds
-                yield replace(read, detail=f"{ratio:.1f} times as long as a journal")
+                yield replace(read, detail=f"{ratio:.1f} times the time to read a journal")
                 yield _timed(f"from {name}", len(columns.index), lambda p=path: _checked(p))  # type: ignore[misc]
 
 
@@ -387,7 +390,7 @@ def _drawn(columns: TxnColumns) -> str:
     drawn = (
         ""
         if cycle is None
-        else f"; {len(''.join(draw(cycle, judgement.words))):,} characters of SVG"
+        else f"; SVG has {len(''.join(draw(cycle, judgement.words))):,} characters"
     )
     return _found(judgement) + drawn
 
@@ -395,7 +398,9 @@ def _drawn(columns: TxnColumns) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--largest", type=int, default=1_000_000)
-    parser.add_argument("--journal", action="store_true", help="also check histories from disk")
+    parser.add_argument(
+        "--journal", action="store_true", help="also time reading the histories from files"
+    )
     parser.add_argument("--recorded", type=Path, help="check the histories of this manifest only")
     chosen = parser.parse_args()
     table = Table("histories" if chosen.recorded else "transactions", *_COLUMNS)

@@ -29,15 +29,15 @@ _REPLICATION: Final = {
     "acknowledged entries are kept": "a write that was acknowledged to a client is never lost",
     "exactly once": "a write takes effect once, however often its client sends it",
     "durable before acknowledged": "a node promises others only what is already on its disk",
-    "recovery": "a node restarts with what was on its disk, or knows that it lost that",
+    "recovery": "a node restarts with the data that was on its disk, or knows that data was lost",
     "a snapshot equals the replayed log": "a snapshot is the state that its entries produce",
     "log without gaps": "the entries of a log are numbered without gaps",
     "entries come from leaders": "only the leader of a term adds entries of that term",
-    "a term begins with an election": "a node enters a later term only for an election, in which "
-    "at least the candidate votes",
+    "a term begins with an election": "a node enters a later term only if some candidate has "
+    "begun an election for that term",
     "elected by a majority": "a leader has the votes of a majority of the members",
-    "one membership change at a time": "a leader changes the members only when the change before, "
-    "and an entry of its own term, are committed",
+    "one membership change at a time": "a leader changes the members only after it has committed "
+    "the previous change and an entry of its own term",
 }
 
 _LIFE: Final = {
@@ -46,12 +46,12 @@ _LIFE: Final = {
     "never settles": "once every fault is healed, one node leads and all nodes agree",
     "forgets": "a node that restarts still has what it had written",
     "no leader": "a majority of nodes that can reach each other elects a leader",
-    "needless election": "a leader that no fault disturbs goes on leading",
+    "needless election": "a leader must not be replaced unless a fault disturbs it",
     "leads without a majority": "a leader that no longer hears a majority steps down",
     "election time-outs are not random": "nodes wait for random times before they campaign, so "
     "that one of them is first",
     "leadership transfer failed": "a leader hands over only to a node that has its whole log",
-    "nothing is committed": "a leader that hears a majority commits what it appends",
+    "nothing is committed": "a leader that can reach a majority commits what it appends",
     "a node falls behind": "nodes that no fault disturbs learn what was committed",
     "unbounded backlog": "a leader refuses writes while it has too many uncommitted entries",
 }
@@ -66,36 +66,36 @@ _OBJECTS: Final = {
     "wrong-total": "transfers only move money, so the sum of all accounts never changes",
     "negative-balance": "no account has a negative balance",
     "counter-out-of-bounds": "a counter includes all completed additions, and only attempted ones",
-    "impossible-sum": "a counter's value is the sum of some of the attempted additions",
+    "impossible-sum": "a counter's value is the sum of a subset of the attempted additions",
     "unexpected-element": "only elements that somebody added are found",
     "lost-element": "an element whose addition was acknowledged is found afterwards",
-    "stale-read": "a read finds every element whose addition was acknowledged before it began",
+    "stale-read": "once the addition of an element is acknowledged, every later read finds it",
     "duplicated-element": "an element that was added once is found only once",
     "non-monotonic": "a value that only grows is never seen to shrink",
-    "non-monotonic-keys": "if one read sees a newer value of a key than another read, it sees no "
-    "older value of another key",
-    "missing-predecessor": "a read that sees a write also sees the earlier writes of that client",
-    "causal-reverse": "a read that sees a write also sees those that ended before it began",
+    "non-monotonic-keys": "if read A sees a newer value than read B for one key, A must not see "
+    "an older value than B for another key",
+    "missing-predecessor": "if a read sees a client's write, it sees that client's earlier ones",
+    "causal-reverse": "a read that sees a write W also sees all writes that ended before W began",
     "duplicate-id": "no identifier is given out twice",
     "G2": "if several clients each insert into a key only if it is empty, at most one succeeds",
     "wrong-echo": "an echo returns what was sent",
     "lost-entry": "an entry of the log whose append was acknowledged stays there",
     "diverging-logs": "all nodes have the same entry at each place of the log",
-    "unexpected-entry": "the log has only entries that somebody appended",
+    "unexpected-entry": "every entry in the log must have been appended by some client",
     "duplicated-entry": "an entry that was appended once is in the log only once",
     "torn-batch": "the entries of a batch are consecutive in the log",
     "out-of-order": "an entry that was sent after another was acknowledged comes after it",
-    "lost-write": "if a message is polled, so is every acknowledged message before it in its log",
+    "lost-write": "if a message is polled, so are all earlier acknowledged messages of that log",
     "duplicate": "a message that was sent once has one offset",
     "inconsistent-offsets": "each offset holds one message",
-    "unexpected-message": "only messages that somebody sent are polled",
+    "unexpected-message": "a poll must return only messages that some client sent",
     "precommitted-read": "a message is polled only after its transaction has committed",
-    "missed-event": "a watch shows every event from where it begins to the last one that it shows",
+    "missed-event": "a watch may lag, but must not skip any event from its start revision on",
     "misordered-events": "revisions grow in the order of the writes, and watches show "
     "events in that order",
-    "duplicate-event": "an event has one revision, and a watch shows it once",
+    "duplicate-event": "each event has one revision, and appears at most once in a watch",
     "torn-transaction": "a watch shows all events of a transaction, or none",
-    "future-event": "a watch shows an event only after somebody has begun to write it",
+    "future-event": "a watch must not show a write before that write has begun",
     "unwritten-event": "a watch shows only events that somebody wrote",
     **dict.fromkeys(
         ("poll-skip", "int-poll-skip"), "a consumer gets the messages of a log without gaps"
@@ -120,8 +120,8 @@ _TRANSACTIONS: Final = {
     "G-cursor": "no update may be lost between reading a key and writing it",
     "G-nonadjacent": "transactions read from a snapshot, and snapshots form one sequence",
     "G-update": "transactions that write can be put in one order",
-    "G2-item": "transactions behave as if executed one after another: they must not miss each "
-    "other's writes in a cycle",
+    "G2-item": "transactions behave as if executed one after another: there must be no cycle "
+    "of transactions that miss each other's writes",
     "write-skew": "two transactions must not each miss what the other wrote",
     "lost-update": "no update may be lost: a transaction that writes a key has seen its last value",
     "dirty-update": "no transaction may build upon what an aborted one wrote",
@@ -135,10 +135,10 @@ _TRANSACTIONS: Final = {
     "observed-transaction-vanishes": "a transaction that has seen another one keeps seeing it",
     "write-conflict": "if two transactions write the same key, one has seen the other",
     "thin-air-read": "every value that is read was written by some client",
-    "cyclic-causality": "no operation is its own cause",
-    "write-causally-overwritten": "a client that depends on a write never reads the value that "
-    "this write replaced",
-    "write-causally-missed": "a client that depends on a write to a key never finds that key empty",
+    "cyclic-causality": "no operation may causally depend on itself, directly or through others",
+    "write-causally-overwritten": "if a write causally precedes a read, the read must not return "
+    "the value that this write replaced",
+    "write-causally-missed": "a read that causally follows a write to its key must find a value",
     "causal-violation": "a transaction that sees an effect also sees its causes",
     "prefix-violation": "every snapshot is a prefix of one order of all transactions",
     "long-fork": "no two readers see two writes in opposite orders",
@@ -155,7 +155,8 @@ _TRANSACTIONS: Final = {
     "monotonic-writes-violation": "every reader sees a session's writes in the order in which they "
     "were made",
     "read-your-writes-violation": "a session sees its own writes",
-    "writes-follow-reads-violation": "the writes of a session come after those that it has read",
+    "writes-follow-reads-violation": "if a session reads a value and then writes, its write is "
+    "ordered after the write that it read",
 }
 
 _RULES: Final[Mapping[str, str]] = MappingProxyType(
@@ -164,7 +165,7 @@ _RULES: Final[Mapping[str, str]] = MappingProxyType(
 
 _VARIANTS: Final = {
     "-process": "; the order of each process counts, too",
-    "-realtime": "; real time counts, too: a transaction precedes those that began after it ended",
+    "-realtime": "; also, a transaction must precede those that began after it ended",
 }
 
 

@@ -1,4 +1,4 @@
-"""Check that at least one call of each kind, and at least one final read, was answered."""
+"""Check that each function (read, write, ...) got some answer, and so did some final read."""
 
 from __future__ import annotations
 

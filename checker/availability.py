@@ -36,7 +36,7 @@ LEAVES_THE_REST: Final = frozenset({"isolate"}) | (
 )
 """Faults that make the nodes they hit unavailable and leave the others undisturbed."""
 LEAVES_EVERYBODY: Final = frozenset({"shun"})
-"""Faults that cut links to the leader but leave every node available, thanks to gossip.
+"""Faults under which all nodes stay available: those cut off from the leader use other nodes.
 
 This holds only while the leader still has direct links to a majority.
 """
@@ -48,7 +48,7 @@ TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
 """Faults that may set a clock back.  The node's timers then fire late, so nothing is expected of
 the cluster from then on."""
 DOING_MAX: Final = 10_000_000_000
-"""The most nanoseconds by which a fault in ``LEAVES_SCARS`` may precede its journal entry.
+"""The longest time that injecting a fault in ``LEAVES_SCARS`` may take, in nanoseconds.
 
 The journal records such a fault only after its injection has finished.
 """
@@ -78,10 +78,10 @@ class Patience:
 class Tenure:
     """The period [since, until] in which ``node`` led ``term``.
 
-    A trace does not record when its node died.  For a leader that died, ``until`` is the time of
-    its last event and ``gone`` that of its restart; otherwise the two are equal.  Both are infinite
-    if the node still led when its trace ended.  ``ended`` is true if it stepped down, rather
-    than stopped or died.
+    A trace does not record when its node died.  So a leader that died did so between ``until`` (its
+    last event) and ``gone`` (its restart).  For any other leader, ``gone`` equals ``until``.  Both
+    are infinite if the node still led when its trace ended.  ``ended`` is true if it stepped down,
+    rather than stopped or died.
     """
 
     node: str
@@ -102,14 +102,14 @@ def check_availability(
     1. The majority has a leader.
     2. A leader within the majority is not replaced.
     3. A leader that is cut off from the majority steps down.
-    4. Entries that the leader appends are committed, and reach all nodes never disturbed.
+    4. Entries that the leader appends are committed, and reach every node that no fault has hit.
     5. Election time-outs are random: the nodes do not all wait equally long before they campaign.
     6. A node that campaigns without a pre-vote, because the leader asked it to, is elected.
 
-    Each rule is judged only where the cluster had as much time as ``patience`` allows.  Rule 2 is
-    skipped if any fault of the run transfers the leadership.  Nothing is expected while faults of
-    other kinds are active (lossy links, changes of the membership), nor after faults that leave
-    lasting damage.
+    ``patience`` sets the time limits, and undisturbed periods shorter than those are not judged.
+    Rule 2 is skipped if any fault of the run transfers the leadership.  Nothing is expected while
+    faults of other kinds are active (lossy links, changes of the membership), nor after faults that
+    leave lasting damage.
 
     Cost: O(n log n) in the number of events, as long as leaderships are few.
     """
@@ -157,9 +157,10 @@ class _Peace:
         self.transfers = any(span.transfers for span in self.spans)
 
     def over(self, since: float, until: float) -> list[_Span] | None:
-        """Return the spans that overlap [since, until].
+        """Return the periods with a constant set of faults that overlap [since, until].
 
-        Return ``None`` if one of them is not ``calm``, or if the interval extends beyond the run.
+        Return ``None`` if the interval cannot be judged: it extends beyond the run, or a fault such
+        as a lossy link excuses an outage in one of the periods.
         """
         if since < 0 or until > self.end:
             return None
@@ -171,7 +172,8 @@ class _Peace:
     def undisturbed(self, since: float, until: float) -> frozenset[str]:
         """Return the nodes that were available throughout [since, until].
 
-        The set is empty if they are not a majority, or if nothing is expected of the cluster.
+        The set is empty if they are not a majority, or if the interval cannot be judged: it extends
+        beyond the run, or a fault such as a lossy link excuses an outage.
         """
         spans = self.over(since, until)
         if spans is None:
@@ -219,11 +221,11 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
 
 
 def _kind(fault: FaultBegan) -> str:
-    """Return ``fault.kind``, with ", but not cut" appended if an "isolate" only impairs links."""
+    """Return ``fault.kind``, or a distinct label for an "isolate" fault that cuts no links."""
     # The detail reads "how the nodes were chosen; slow 50 ms: n0 <-> n1", or names links only.
     links = fault.detail.rpartition("; ")[2]
     is_else = fault.kind == "isolate" and ": " in links
-    return f"{fault.kind}, but not cut" if is_else else fault.kind
+    return f"{fault.kind} with links only impaired" if is_else else fault.kind
 
 
 def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
@@ -253,7 +255,8 @@ class _Life:
         self.waits: list[tuple[int, int]] = []
         """(since, until) of each election time-out that the node waited out in full.
 
-        Such a wait lasts from the start of the run, or from a campaign, to the next pre-vote.
+        A wait begins when the node first boots or becomes a candidate, and ends at its next
+        pre-vote.
         """
         self.asked: list[tuple[int, int]] = []
         """(time, term) of each campaign that skipped the pre-vote, as in a leadership transfer."""
@@ -324,7 +327,7 @@ class _Life:
 def _leaderless(
     peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each period in which an undisturbed majority had no leader (rule 1)."""
+    """Yield an anomaly for each period in which an undisturbed majority had no leader."""
     for span in peace.spans:
         by = span.since + patience.elect
         # A fault that begins exactly at the end of the period does not disturb it.
@@ -349,7 +352,7 @@ def _leaderless(
 def _needless(
     peace: _Peace, terms: Steps[int], leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each undisturbed leader that was replaced (rule 2)."""
+    """Yield an anomaly for each leader that was replaced although no fault had hit it."""
     for led in leaderships:
         if peace.transfers:
             return  # Transfers are journaled only afterwards, so any step-down may be due to one.
@@ -377,7 +380,7 @@ def _needless(
 def _stubborn(
     peace: _Peace, leaderships: Sequence[Tenure], patience: Patience
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each leader that kept leading too long after it was cut off (rule 3)."""
+    """Yield an anomaly for each leader that kept leading too long after it was cut off."""
     for node, since, until in peace.isolations:
         by = since + patience.abdicate
         spans = peace.over(since, by) if by <= until else None
@@ -396,9 +399,10 @@ def _stubborn(
 
 
 def _marching(peace: _Peace, lives: Sequence[_Life]) -> Iterator[Anomaly]:
-    """Yield an anomaly if all election time-outs are equally long (rule 5).
+    """Yield an anomaly if all election time-outs are equally long, instead of random.
 
-    Only undisturbed waits count: paused nodes notice their time-outs together, when they resume.
+    Time-outs during which a fault hit the node are ignored. Paused nodes, for example, all time out
+    when they resume, so even random time-outs would look equal.
     """
     ended = sorted(
         (until, until - since, life.node)
@@ -410,8 +414,8 @@ def _marching(peace: _Peace, lives: Sequence[_Life]) -> Iterator[Anomaly]:
     if len(waits) >= WAITS_MIN and waits[-1] - waits[0] <= waits[0] // 100:
         yield _anomaly(
             "election time-outs are not random",
-            f"nodes campaigned after {len(waits)} election time-outs, and each was"
-            f" {waits[0] / 1e6:.0f} ms long: nodes that campaign together split the votes for ever",
+            f"all {len(waits)} election time-outs were equally long, {waits[0] / 1e6:.0f} ms:"
+            " nodes that campaign together split the votes for ever",
             *sorted({node for _, _, node in ended}),
             since=ended[0][0],
             at=ended[WAITS_MIN - 1][0],
@@ -425,7 +429,7 @@ def _unprepared(
     leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each leadership transfer that ended in a failed election (rule 6)."""
+    """Yield an anomaly for each leadership transfer whose target then lost the election."""
     won = {led.term for led in leaderships}
     for life in lives:
         for at, term in life.asked:
@@ -453,9 +457,10 @@ def _stalled(
     leaderships: Sequence[Tenure],
     patience: Patience,
 ) -> Iterator[Anomaly]:
-    """Yield an anomaly for each leadership in which an entry was not committed in time (rule 4).
+    """Yield an anomaly for each leadership in which an entry took too long to commit.
 
-    The commit must be known to the leader, and to every node that no fault has hit so far.
+    Within ``patience.commit`` of the append, the leader must know that the entry is committed. So
+    must every node that no fault has hit so far.
     """
     for led in leaderships:
         life = lives[led.node]
@@ -471,7 +476,7 @@ def _stalled(
                     "nothing is committed",
                     f"{led.node}, leader of term {term}, appended entry {index} at"
                     f" {at / 1e9:.3f} s; {patience.commit / 1e9:.1f} s later it was not yet"
-                    f" committed, although no fault hit {', '.join(sorted(rest))}",
+                    f" committed, although no fault hit the majority {', '.join(sorted(rest))}",
                     led.node,
                     since=at,
                     at=by,

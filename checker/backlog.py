@@ -16,7 +16,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
 )
 
-SOURCE: Final = "Welsh, Culler & Brewer 2001 (SEDA): admission control; Raft has no bound"
+SOURCE: Final = "Welsh, Culler & Brewer 2001 (SEDA): admission control; Raft sets no backlog limit"
 
 
 def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -> Verdict:
@@ -45,7 +45,7 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
                 case _:
                     pass
     observed = Observations(used=appended, what="entries appended by leaders")
-    return concluded((), observed, f"at most {most} uncommitted at a time; limit: {entries_max}")
+    return concluded((), observed, f"longest uncommitted backlog: {most}; limit: {entries_max}")
 
 
 def _anomaly(node: str, event: Appended, held: int, entries_max: int) -> Anomaly:

@@ -47,24 +47,22 @@ class ValueModel(Protocol):
 
     Each state is a value, wrapped by ``hearsay.histories.values.identity``.
 
-    Checkers rely on two properties of such a model (Gibbons & Korach 1997). First, a subset of a
-    linearizable history is linearizable if, for each value seen in the subset, it includes all
-    operations that may have written the value. Second, an indeterminate call can be left out if
-    nobody saw the value that it writes.
+    Checkers rely on two properties of such a model (Gibbons & Korach 1997):
 
-    ``installs`` returns ``None`` for a call that writes no value, and ``needs`` for a call that
-    requires no particular value.
+    1. A linearizable history stays linearizable when operations are removed, as long as each value
+       that is still seen keeps all the operations that may have written it.
+    2. An indeterminate call can be left out if nobody saw the value that it writes.
     """
 
     @property
     def initial(self) -> Hashable: ...
 
     def installs(self, call: Call, outcome: Ok | None) -> Hashable | None:
-        """Return the value that the object holds right after the call took effect."""
+        """Return the value that the call writes, or ``None`` if it writes none."""
         ...
 
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
-        """Return the value that the call must find in the object to have this answer or effect."""
+        """Return the value that the object must hold for this outcome; ``None`` if any will do."""
         ...
 
 
@@ -77,8 +75,8 @@ class SumModel(Protocol):
     def adds(self, call: Call, outcome: Ok | None) -> tuple[int | None, int] | None:
         """Return the pair (sum right after the call, amount that the call added).
 
-        The sum is ``None`` if the answer does not reveal it. Return ``None`` instead of a pair if
-        the answer is not a sum at all.
+        An increment by 2 gives (7, 2) if it answered 7, and (None, 2) if it did not reveal the sum.
+        Return ``None`` for an answer that no sum can explain, such as a string.
         """
         ...
 
@@ -104,13 +102,14 @@ class ElementModel(Protocol):
     """
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return the effects of the operation that others may depend on, such as ("added", 3)."""
+        """Return tags for the changes that the operation makes, such as ("added", 3)."""
         ...
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return the effects that the operation depends on, in the same format as ``offers``.
+        """Return the tags (see ``offers``) of the changes that the operation depends on.
 
-        The operation must be judged together with all operations that have one of these effects.
+        A read that saw 3 depends on ("added", 3). A subset of the history that includes the read
+        must also include all operations that offer this tag.
         """
         ...
 
@@ -158,7 +157,7 @@ def answers_in(history: History) -> Observations:
 
 
 def calls_that_saw_nothing(history: History) -> tuple[tuple[str, int], ...]:
-    """Count calls by outcome, as (reason, count) pairs that explain why nothing was observed.
+    """Count calls by outcome, to show why a history without observations has none.
 
     An example of a pair is ("failed calls", 3). Cost: O(n).
     """

@@ -2,8 +2,8 @@
 
 Names and most implications follow Elle (Kingsbury & Alvaro 2020), whose sources are Adya (1999),
 Adya, Liskov & O'Neil (2000), Cerone, Bernardi & Gotsman (2015), Bailis et al. (2013) and Viotti &
-Vukolic (2016).  Models without "session" or "strong" in their name ignore the order of processes
-and of real time.
+Vukolic (2016).  Models without "session" or "strong" in their name ignore both real time and the
+order in which each process ran its transactions.
 """
 
 from __future__ import annotations
@@ -110,7 +110,10 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
 )
 
 UNTESTED: Final = frozenset({"linearizable", "sequential"})
-"""Models of single objects; no anomaly in ``RULES_OUT`` tells them apart from weaker models."""
+"""The models that the transaction checker cannot test, and so never claims to hold.
+
+They are about single objects, and no anomaly in ``RULES_OUT`` separates them from weaker models.
+"""
 
 _EVERY: Final = (
     "read-uncommitted",

@@ -14,7 +14,10 @@ Item = TypeVar("Item")
 Value = TypeVar("Value")
 
 SUBSETS_MAX: Final = 8
-"""The most parts for which ``ddmin`` tries each part alone; smaller parts rarely fail alone."""
+"""``ddmin`` tests each part alone only while the input is split into at most this many parts.
+
+A finer split gives parts so small that they rarely fail alone.
+"""
 
 
 def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> tuple[Item, ...]:

@@ -54,7 +54,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
             kind="log alarm",
             source="System.log_alarms",
             evidence=(),
-            explanation=f"{alarm.node} had logged by {alarm.time / 1e9:.3f} s: {alarm.line}",
+            explanation=f"{alarm.node} logged, at or before {alarm.time / 1e9:.3f} s: {alarm.line}",
             details=(f"the line matches {alarm.pattern!r}",),
             at=alarm.time,
             nodes=(alarm.node,),
@@ -90,7 +90,7 @@ def _last_words(death: NodeDied) -> str:
     when = f"at {death.time / 1e9:.3f} s"
     prefix, _, wrong = death.status.partition("invariant violated: ")
     if not prefix and wrong.startswith(death.node):
-        return f"{wrong}; so it stopped itself {when}"
+        return f"{wrong}; so {death.node} stopped itself {when}"
     return f"{death.node} died by itself {when}: {death.status}"
 
 
@@ -122,8 +122,8 @@ def _forgotten(
 def _stuck(event: Settled) -> tuple[str, ...]:
     """Return the nodes to blame for a cluster that did not settle.
 
-    These are the stuck nodes that wait for no other node, or all stuck nodes if each waits for
-    another.
+    Prefer the nodes that are stuck on their own, rather than waiting for another node. If there are
+    none, return all stuck nodes.
     """
     by_themselves = [wait for wait in event.waits if not wait.awaits]
     return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))

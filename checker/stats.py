@@ -121,7 +121,7 @@ def _latency(durations: Int64s) -> Latency:
 
 
 def _unavailable(columns: Columns) -> tuple[TimeSpan, ...]:
-    """Return the gaps between answers that are longer than ``UNAVAILABLE_AFTER``.
+    """Return the periods longer than ``UNAVAILABLE_AFTER`` in which no operation was answered.
 
     A gap begins only once some operation is waiting; before that, the clients are merely idle.
     """

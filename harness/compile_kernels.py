@@ -66,12 +66,14 @@ def compile_kernels() -> int:
     for workload in WORKLOADS:
         checker = TransactionChecker(workload)
         verdict = checker.check(_write_skews(lists=WORKLOADS[workload].lists), Budget())
-        assert isinstance(verdict, Invalid), "without a cycle, the search kernels never run"
+        assert isinstance(verdict, Invalid), (
+            "the sample has no cycle, so the cycle search never ran"
+        )
     for level in DEMANDS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
-        assert isinstance(verdict, Invalid), "the search for an order must run to its end"
+        assert isinstance(verdict, Invalid), "the sample did not exhaust the search for an order"
     verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
-    assert isinstance(verdict, Valid), "an order must be found by executing the transactions"
+    assert isinstance(verdict, Valid), "no serial order was found for the serializable sample"
     return len(files) + len(WORKLOADS)
 
 
@@ -127,7 +129,7 @@ def _write_skews(*, lists: bool) -> History:
 def _fractured_read() -> History:
     """Return a history of blind writes, and one read that mixes the values of two transactions.
 
-    The history is small, but once kernels are compiled, small histories use them, too.
+    Checking it makes numba compile the kernels that search for an order of transactions.
     """
     written = [(Txn("", (Write("x", n), Write("y", n))), Ok()) for n in range(BLIND)]
     read = Txn("", (Read("x"), Read("y"))), Ok((BLIND // 2, BLIND // 2 + 1))
@@ -145,7 +147,7 @@ def _fractured_read() -> History:
 
 
 def _out_of_order() -> History:
-    """Return serializable blind writes and reads that end in another order than they ran."""
+    """Return a serializable history whose transactions do not complete in their serial order."""
     held: dict[str, int] = {}
     ops = []
     for index in range(BLIND):

@@ -39,8 +39,9 @@ def of_verdict(verdict: Verdict) -> ExitCode:
 
 
 def worst(codes: Iterable[ExitCode]) -> ExitCode:
-    """Return the worst code: invalid, environment, bad input, inconclusive, valid, in that order.
+    """Return the worst of ``codes``, or ``INCONCLUSIVE`` if there are none.
 
-    Without any code the result is inconclusive.
+    The order from worst to best is: invalid, failure of the environment, bad input, inconclusive,
+    valid.
     """
     return min(codes, key=_WORST_FIRST.index, default=ExitCode.INCONCLUSIVE)

@@ -27,8 +27,8 @@ def uncollected() -> Iterator[None]:
 def collect_seldom() -> None:
     """Collect cyclic garbage less often in this process, which creates many objects and keeps few.
 
-    Objects that exist already are never searched again.  A simulated run with its checks takes a
-    tenth less time and about 40 MB more memory.
+    The collector also stops scanning the objects that exist now. As a result, a simulated run with
+    its checks takes a tenth less time, but about 40 MB more memory.
     """
     gc.freeze()
     gc.set_threshold(50_000, 20, 10)

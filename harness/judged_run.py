@@ -108,7 +108,7 @@ def judged_simulated(
     arguments: tuple[str, ...] = (),
     campaign: str = "",
 ) -> JudgedRun:
-    """Judge a finished simulated run, and store it unless it is valid (or ``keep_valid``)."""
+    """Judge a finished simulated run and store it; a valid run is stored only if ``keep_valid``."""
     plan = simulated.plan
     verdicts = simulated.verdicts(Budget(deadline=deadline_after(check_seconds)))
     if isinstance(combine(verdicts.values()), Valid) and not keep_valid:

@@ -25,8 +25,8 @@ _CONSTANT: Final = re.compile(rb"\b[A-Z][A-Z\d_]+\b")
 def use_kernel_cache(root: Path = _ROOT) -> None:
     """Set the cache directory for this process and its children; call it before importing numba.
 
-    Do nothing if the user has set NUMBA_CACHE_DIR, or if ``root`` cannot be written.  Reading the
-    sources takes a few milliseconds.
+    The directory is named after a hash of the kernels' source files, which takes a few milliseconds
+    to compute. Do nothing if the user has set NUMBA_CACHE_DIR, or if ``root`` cannot be written.
     """
     if _VARIABLE in os.environ:
         return

@@ -38,7 +38,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--hearsay-store",
         metavar="DIR",
         default=STORE,
-        help="directory for runs that are not valid (default: %(default)s, in the root directory)",
+        help="directory in which failed runs are kept (default: %(default)s, in pytest's rootdir)",
     )
 
 
@@ -46,7 +46,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
         "hearsay(**options): options of this test's runs, as 'hearsay run --help' lists them"
-        " (at_once for --at-once); system is your own hearsay.System",
+        " (at_once for --at-once); system=... takes your own hearsay.System",
     )
 
 

@@ -55,8 +55,8 @@ class LiveRuns:
         store: Directory to which runs that are not valid are moved.
         scratch: Directory in which runs are made; valid ones stay there.
         told: Collects an explanation of each run that is not valid.
-        module: The module of the test.  If the user's system is one of its variables, the command
-            that repeats a run can name it.
+        module: The module of the test.  It is searched for the variable that holds the user's
+            system, so that the command to repeat a run can refer to that variable.
     """
 
     defaults: Mapping[str, Any]
@@ -98,7 +98,12 @@ class LiveRuns:
 class SimulatedRuns:
     """Simulates Hearsay's own cluster in virtual time and judges the runs.
 
-    Its options are those of ``hearsay simulate``; its attributes are as in ``LiveRuns``.
+    Call it with the options of ``hearsay simulate`` as keyword arguments.
+
+    Attributes:
+        defaults: Options that apply unless a call overrides them.
+        store: Directory for the runs that are not valid.
+        told: Collects an explanation of each run that is not valid.
     """
 
     defaults: Mapping[str, Any]
@@ -181,7 +186,7 @@ def check(
 ) -> Verdict:
     """Check a history outside of pytest; arguments and errors are those of ``CheckedHistory``.
 
-    The message of ``NotValid`` includes the evidence.
+    Unless the history is valid, raise ``NotValid`` with the evidence in its message.
     """
     checker = CheckedHistory([])
     try:
@@ -201,7 +206,7 @@ def _place_of(system: System | str, module: ModuleType) -> str:
 
 
 def _told_of(judged: JudgedRun, told: list[str]) -> JudgedRun:
-    """Return ``judged``; add an explanation to ``told`` unless the run is valid."""
+    """Return the run unchanged; if it is not valid, append the reasons to the list ``told``."""
     if not isinstance(judged.verdict, Valid):
         lines = _explanation(judged.verdicts, judged.history)
         if judged.run is not None:
@@ -222,9 +227,9 @@ def _explanation(verdicts: Mapping[str, Verdict], history: History) -> list[str]
 
 
 def _opening(history: Path | str | History | Iterable[Op]) -> Opened | None:
-    """Return the first event of a journal file, or ``None`` for another tool's history file.
+    """Return the ``Opened`` event that begins a journal, or ``None`` for another tool's file.
 
-    For operations that are passed in memory, return a default ``Opened`` event.
+    Operations that are passed in memory have no such event, so they get an empty ``Opened()``.
     """
     return opening_of(Path(history)) if isinstance(history, Path | str) else Opened()
 

@@ -74,11 +74,12 @@ class Crew(Generic[Item, Result]):
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Result]]:
         """Yield every item with its result, as soon as it is done.
 
-        Exhaust the iterator before the next call.
+        Exhaust the iterator before calling this method again.
 
         Raises:
-            EnvironmentFailure: A process died (out of memory, perhaps), and there is no ``lost``.
-            Exception: Any exception that ``work`` raised.
+            EnvironmentFailure: A process died (out of memory, perhaps), and the constructor was not
+                given the callback ``lost`` to handle that.
+            Exception: Any exception that the function ``work`` raised.
         """
         if not self._workers:
             for item in items:
@@ -108,7 +109,7 @@ class Crew(Generic[Item, Result]):
             return worker.item, self._lost(worker.item, str(ended))
 
     def _after(self, worker: _Worker[Item, Result]) -> _Worker[Item, Result]:
-        """Return ``worker``, or a new one in its place if its process has died."""
+        """Return ``worker`` if it is alive; otherwise start and return a replacement."""
         if not worker.ended:
             return worker
         worker.end()
@@ -140,12 +141,12 @@ class _Worker(Generic[Item, Result]):
         theirs.close()
 
     def end_if_overdue(self) -> None:
-        """Kill the process if its item takes too long; ``result`` then raises ``WorkerEnded``."""
+        """Kill this worker if its current task is overdue; ``result`` raises ``WorkerEnded``."""
         if self.busy and self._too_late():
             self._process.kill()
 
     def takes_one_of(self, items: Iterator[Item]) -> None:
-        """Send the next of ``items`` to the process, if any is left."""
+        """Give this worker the next of ``items`` to work on, if any is left."""
         for item in items:
             self.item = item
             self.connection.send(item)

@@ -45,7 +45,7 @@ from hearsay.histories.values import identity
 
 _START: Final = Nanos(0)
 _VERSIONS_MAX: Final = 100_000
-"""The highest initial version that is accepted, because reaching version n takes n puts."""
+"""The highest initial version that is accepted: setting up version n adds n puts to the history."""
 
 
 def with_beginning(
@@ -56,8 +56,8 @@ def with_beginning(
     The operations of the new process come before all others.
 
     Args:
-        history: A whole run.  Its operations are renumbered to follow the new ones.
-        contents: The initial value of each key, or one value that every key held.
+        history: The history of a whole run.  Its operations are renumbered to follow the new ones.
+        contents: A mapping from keys to initial values, or a single value to use for all keys.
         functions: The names of the calls and transaction steps that the workload uses ("write",
             "append" ...). They decide which kind of call writes the contents.
 
@@ -174,7 +174,7 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 
     Args:
         history: Any history.
-        untouched: If true, ignore an answer if some call to change its object had already begun.
+        untouched: If true, use only answers from before the first call that changes the object.
     """
     seen = _Seen(untouched)
     moments = chain(
@@ -191,9 +191,10 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 
 
 def tells_only_beginning(history: History) -> bool:
-    """Return whether there are observations, and all of them only reveal initial contents.
+    """Return whether there are observations, but they only reveal the objects' initial values.
 
-    Each observation is then the first one of its object, so there is nothing to compare it with.
+    That is the case if each observation is the first one of an object whose initial value was
+    inferred by ``first_seen``. A check of such a history would prove nothing.
     """
     contents = first_seen(history)
     answered = [op for op in history.ops if observes(op.call, op.outcome)]
@@ -236,10 +237,11 @@ class _Seen:
     """The evidence about each object's initial contents, from the operations up to some moment.
 
     Attributes:
-        untouched: See ``first_seen``.
+        untouched: If true, use only answers from before the first call that changes the object.
         contents: The initial value of each key that an answer has revealed, ``None`` if unknown.
         put: The values that calls have put into each object.
-        texts: The keys that received an append; ``put`` has only the pieces of their values.
+        texts: The keys that received an append. For these, the attribute ``put`` holds the appended
+            pieces, not whole values.
         versioned: The keys for which a read returns a value with its version.
         sums: The increments of each counter.
         certain: Maps (index of a read, key) to the sum of the increments that had completed when
@@ -276,9 +278,10 @@ class _Seen:
                 pass
 
     def answered(self, op: int, call: Call | Micro, answer: Value) -> None:
-        """Derive the initial value of an object from an answer, unless it is already known.
+        """Record what an answer reveals about the initial value of its object.
 
-        For queues and logs every answer counts, since each may reveal another element.
+        For example, a read of a value that no call has written yet reveals that value. Usually only
+        the first such answer counts; for queues and logs, each may reveal another element.
         """
         key = call.key
         if self.untouched and (key in self.put or key in self.sums):
@@ -294,7 +297,7 @@ class _Seen:
             case Poll() if isinstance(answer, tuple):
                 held, new = self.contents.get(key) or (), self._not_put(key, answer[1::2])
                 assert isinstance(held, tuple), "the contents of a log are a tuple"
-                assert isinstance(new, tuple), "filtering a tuple gives a tuple"
+                assert isinstance(new, tuple), "_not_put returns a tuple for a poll"
                 self.contents[key] = (*held, *new)
                 for element in new:  # Later polls see the same element.
                     self._put(key, element)
@@ -316,7 +319,7 @@ class _Seen:
         return self.put.get(key, set())
 
     def _not_put(self, key: str, answer: Value) -> Value:
-        """Return the part of ``answer`` that must be initial, because no call wrote it to ``key``.
+        """Return the part of ``answer`` that no call wrote to ``key``: it was there initially.
 
         Return ``None`` if the answer does not reveal the initial value.
         """

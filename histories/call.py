@@ -32,8 +32,8 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
     """A call that sets ``key`` to ``replacement`` if it holds ``expected``.
 
     It returns the value that ``key`` held at that instant, so it succeeded exactly if that value
-    equals ``expected``.  A mismatch is therefore ``Ok`` too, and reveals as much as a read does,
-    which keeps checking polynomial.
+    equals ``expected``.  A mismatch is therefore ``Ok`` too, and reveals as much as a read does.
+    That lets a history be checked in polynomial time.
     """
 
     key: str
@@ -45,8 +45,8 @@ class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
     """A call that sets ``key`` to ``value`` if the key's current version is ``version``.
 
     A successful put increments the version; an absent key has version 0. The call returns whether
-    the versions matched, or no value if the client cannot tell. Either way, it cannot take effect
-    after it has returned. A ``Read`` of such a key returns its value and its version.
+    the versions matched, or no value if the client cannot tell. Even in that case, the put cannot
+    take effect after it has returned. A ``Read`` of such a key returns its value and its version.
     """
 
     key: str
@@ -55,7 +55,7 @@ class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
 
 
 class Append(Struct, frozen=True, gc=False, tag_field="f", tag="append"):
-    """A call that appends ``element`` to the list at ``key``.  A ``Read`` returns all of it."""
+    """A call that appends ``element`` to the list at ``key``.  A ``Read`` gets the whole list."""
 
     key: str
     element: Scalar
@@ -153,7 +153,7 @@ class Send(Struct, frozen=True, gc=False, tag_field="f", tag="send"):
 
 
 class Poll(Struct, frozen=True, gc=False, tag_field="f", tag="poll"):
-    """A step of a transaction that reads elements of the log ``key`` from offset ``start`` on.
+    """A step of a transaction that reads the log at ``key``, from offset ``start`` on.
 
     If ``start`` is ``None``, the poll may begin at any offset.  It returns one flat tuple: an
     offset, its element, the next offset, its element ...
@@ -168,9 +168,10 @@ Micro: TypeAlias = Read | Write | Append | Send | Poll
 
 
 class Txn(Struct, frozen=True, gc=False, tag_field="f", tag="txn"):
-    """A call that executes the steps ``micro`` atomically and in order, on the store ``key``.
+    """A call that executes several steps atomically and in order.
 
-    It returns one value for each ``Read``, ``Send`` and ``Poll``, in order.
+    ``micro`` lists the steps, each with a key of its own. The transaction's ``key`` names the whole
+    store. The call returns one value for each ``Read``, ``Send`` and ``Poll``, in order.
     """
 
     key: str
@@ -244,12 +245,12 @@ NOTHING: Final[tuple[Value, ...]] = (None, (), "")
 
 
 def function_of(call: Call | Micro) -> str:
-    """Return the tag of a call, as in a journal: "read", "write" ..."""
+    """Return the function of a call, as a journal names it: "read", "write" ..."""
     return str(call.__struct_config__.tag)
 
 
 def functions_of(call: Call) -> tuple[str, ...]:
-    """Return the call's tag; for a transaction, also the distinct tags of its steps, sorted."""
+    """Return the call's function, then the distinct ones of its steps: ("txn", "read", "write")."""
     steps = {function_of(step) for step in call.micro} if isinstance(call, Txn) else set[str]()
     return function_of(call), *sorted(steps)
 

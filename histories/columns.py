@@ -208,15 +208,18 @@ def observing(columns: Columns) -> Bools:
 
 
 _ANSWERS: Final[tuple[tuple[Value, ...], ...]] = ((), *((v,) for v in NOTHING), (False,), (True,))
-"""One sample of each kind of answer that ``observes`` tells apart.
+"""One sample of each kind of answer that matters to the function ``observes``.
 
-The kinds are no value, each value in ``NOTHING``, False, and anything else (represented by True).
+The kinds are: no value, each empty value (None, (), ""), False, and anything else (here True).
 """
 
 
 @cache
 def _observes_by() -> Bools:
-    """Return a table: ``[f, a]`` is true if function f with ``_ANSWERS[a]`` is an observation."""
+    """Return a table that says which answers to which calls are observations.
+
+    It has a row for each call in ``SAMPLES``, and a column for each answer in ``_ANSWERS``.
+    """
     return np.array([[observes(call, Ok(a)) for a in _ANSWERS] for call in SAMPLES])
 
 
@@ -239,7 +242,7 @@ def number_of_call(call: Call) -> int:
 
 
 def arguments(call: Call) -> tuple[Value, ...]:
-    """Return the call's values for the columns ``argument`` and ``expected``: none, one or both."""
+    """Return the call's values by column: ``()``, ``(argument,)`` or ``(argument, expected)``."""
     match call:
         case Read() | Dequeue() | GenerateId() | Transfer() | Txn():
             return ()

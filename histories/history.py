@@ -44,7 +44,7 @@ class FaultWindow:
 
 @dataclass(frozen=True, slots=True)
 class Intervals:
-    """The times at which the answered operations began and ended, in nanoseconds, shape (n,)."""
+    """The start and end times of the answered operations, as two arrays of nanoseconds."""
 
     invoked: Int64s
     completed: Int64s
@@ -56,10 +56,10 @@ class History:
 
     A history is a whole run or a part of one, such as the operations on one key or the evidence of
     an anomaly. In a whole run the ``index`` of an operation is its position. In a part, operations
-    keep their original indices and order, so that they can be looked up in the whole run. The other
-    laws of ``Op`` hold for both.
+    keep their original indices and order, so that they can be looked up in the whole run. Apart
+    from the indices, both obey the invariants that ``Op`` lists.
 
-    Build a whole run with ``of``, which checks the laws; the constructor does not.
+    Build a whole run with ``of``, which checks these invariants; the constructor does not.
 
     ``ops`` is a tuple, except for a large journal: that is read into a ``LazyOps``, which stores
     arrays and builds an ``Op`` on each access.
@@ -78,13 +78,12 @@ class History:
 
     @classmethod
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:
-        """Return the history of a whole run, after checking the laws of ``Op``.
+        """Return the history of a whole run, after checking the invariants that ``Op`` lists.
 
         Raises:
-            MalformedHistory: An index is not the position, a time or a process is out of range, an
-                invocation goes back in time, an interval is negative, completion and outcome
-                disagree, a process overlaps itself, a process calls again after an indeterminate
-                outcome, or an answer has the wrong number of values for its call.
+            MalformedHistory: An invariant is broken. For example, the indices are not 0, 1, 2 ...,
+                invocations are not in time order, a process has two calls open at once, or an
+                answer has the wrong number of values for its call.
         """
         history = cls(tuple(ops), tuple(faults))
         _require_laws(history.ops)
@@ -172,10 +171,14 @@ def _require_laws(ops: Sequence[Op]) -> None:
                 field="index",
             )
         if op.invoked < latest:
-            raise _broken(op, "invoked", f"is {op.invoked}, earlier than {latest}")
+            raise _broken(
+                op, "invoked", f"is {op.invoked}, earlier than the previous op's {latest}"
+            )
         latest = op.invoked
         if not op.invoked <= op.completed <= FOREVER:
-            raise _broken(op, "completed", f"is {op.completed}, but invoked is {op.invoked}")
+            raise _broken(
+                op, "completed", f"is {op.completed}, but the op was invoked at {op.invoked}"
+            )
         if not 0 <= op.process <= _PROCESS_MAX:
             raise _broken(op, "process", f"is {op.process}, which is not a valid process number")
         if (op.completed == FOREVER) != isinstance(op.outcome, Indeterminate):

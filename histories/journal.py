@@ -115,8 +115,8 @@ def read_journal(path: Path) -> Journal:
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
-        MalformedHistory: A finished line is not an event (with file, line and
-            field), the first is not ``opened``, or a newer version wrote it.
+        MalformedHistory: A complete line is not an event, the first line is not an ``Opened``
+            event, or a newer version of Hearsay wrote the file. The error says where.
     """
     decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
     file = str(path)

@@ -15,7 +15,7 @@ _MISSING: Final = re.compile(r"Object missing required field `(.*?)`")
 
 
 def misfit_of(error: msgspec.ValidationError) -> tuple[Field, str]:
-    """Return the path of the wrong field, and the problem with it."""
+    """Return the path of the field that failed validation, and the problem with it."""
     problem, _, path = str(error).partition(" - at `$")
     found = re.findall(r"\.([\w-]+)|\[(\d+)\]", path)
     field: Field = tuple(name or int(index) for name, index in found)

@@ -63,10 +63,11 @@ Clock: TypeAlias = Callable[[Nanos], str]
 
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
-"""Times below ``_COUNTED_MAX`` plus this much per operation are treated as event numbers.
+"""The allowance per operation in the limit that tells event numbers from real times.
 
-A file without times numbers its events, about two for each operation.  Real times are far larger:
-no run makes 20,000 calls in its first 410 microseconds.
+A file without times numbers its events, about two for each operation. So the times of n operations
+count as event numbers if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``. Real times, in
+nanoseconds, are far larger.
 """
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
@@ -117,7 +118,10 @@ def describe_key(key: str) -> str:
 
 
 def describe_outcome(call: Call, outcome: Outcome) -> str:
-    """Return an outcome as ``-> 3``, ``ok``, ``swapped``, ``saw 3`` or ``failed (why)``."""
+    """Return an outcome as text, such as ``-> 3``, ``ok`` or ``failed (why)``.
+
+    A compare-and-set gives ``swapped``, or ``saw 3`` if it found another value.
+    """
     match outcome:
         case Ok(values=values):
             return _describe_answers(call, values)
@@ -178,8 +182,9 @@ def clock_for(ops: Iterable[Op]) -> Clock:
 def clock_for_times(moments: Iterable[Nanos], last: int) -> Clock:
     """Return the shortest time format that keeps ``moments`` distinct, ignoring ``FOREVER``.
 
-    ``last`` is the largest index of the operations that the moments belong to.  It helps to tell
-    event numbers from measured times (see ``clock_for``).
+    ``last`` is the largest index of the operations that the moments belong to. If the moments are
+    not much larger than that index, they are event numbers rather than nanoseconds, and are shown
+    as such.
     """
     times = {time for time in moments if time != FOREVER}
     if max(times, default=0) < _COUNTED_MAX + _COUNTED_MAX_PER_OP * last:

@@ -58,14 +58,14 @@ def precedes(earlier: Op, later: Op) -> bool:
 
 
 def changed(op: Op, **fields: Any) -> Op:
-    """Return a copy of ``op`` with these fields replaced.  The laws of ``Op`` are not checked."""
+    """Return a copy of ``op`` with these fields replaced, without checking its invariants."""
     return replace(op, **fields)
 
 
 def first_of_each_function(ops: Iterable[Op]) -> tuple[Op, ...]:
-    """Return the first operation of each kind: the first read, the first write, and so on.
+    """Return the first operation of each function: the first read, the first write, and so on.
 
-    Transactions are of the same kind if they have the same kinds of steps.
+    Transactions are grouped by the set of functions in their steps, such as {read, append}.
     """
     firsts: dict[tuple[str, ...], Op] = {}
     shapes: set[Hashable] = set()

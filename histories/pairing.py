@@ -153,12 +153,14 @@ class _Pairing:
 
     def _invoked(self, event: Invoked) -> None:
         if event.op != len(self.invocations):
-            problem = f"op {event.op} follows, but the next number must be {self._next}"
+            problem = f"the next op must have the number {self._next}, not {event.op}"
             raise self._broken("op", problem)
         if self.invocations and event.time < self.invocations[-1].time:
             raise self._broken("time", f"op {event.op} was invoked before the previous op")
         if not _START <= event.time < FOREVER:
-            raise self._broken("time", f"op {event.op} has an impossible time, {event.time}")
+            raise self._broken(
+                "time", f"op {event.op} has a negative or too large time, {event.time}"
+            )
         process = self.processes.get(event.process)
         if process is None:
             if not 0 <= event.process <= _PROCESS_MAX:
@@ -190,7 +192,7 @@ class _Pairing:
         process = self.processes.get(event.process)
         if process is None or not process.open or process.op != event.op:
             raise self._broken(
-                "op", f"process {event.process} completes op {event.op}, which is not in progress"
+                "op", f"process {event.process} completes op {event.op}, which is not its open call"
             )
         invoked = self.invocations[event.op]
         if not invoked.time <= event.time < FOREVER:

@@ -10,13 +10,7 @@ from hearsay.histories.op import SECOND
 
 _UNITS: Final = ((SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"))
 _PLURAL_ENDING: Final = re.compile(r"(ies|(?<=o)es|s)\b")
-_SINGULAR_CLAUSES: Final = {
-    " that are ": " that is ",
-    " that were ": " that was ",
-    " that do ": " that does ",
-    " that name ": " that names ",
-    " that also write": " that also writes",
-}
+_SINGULAR_CLAUSES: Final = {" that are ": " that is ", " that were ": " that was "}
 
 
 def listed(names: Sequence[str]) -> str:

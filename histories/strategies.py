@@ -196,7 +196,7 @@ def histories(
     ops_max: int = 12,
     processes_max: int = 4,
 ) -> History:
-    """Draw a history that keeps the laws of ``Op``; its answers are random."""
+    """Draw a well-formed history (see the invariants of ``Op``) whose answers are random."""
     of_op = any_calls() if call is None else call
     spans = draw(_spans(ops_max=ops_max, processes_max=processes_max))
     asked = [draw(of_op) for _ in spans]
@@ -308,8 +308,8 @@ class SequentialObject:
 
     A queue is first in, first out.  A counter begins at 0.  A lock belongs to the owner who
     acquired it and has not released it.  Accounts begin with 10 each and are never overdrawn, and a
-    read of a bank answers the balances of all accounts.  A store holds registers, which become
-    lists once something is appended.
+    read of a bank returns the balances of all accounts.  A store executes transactions; each of its
+    keys is a register, or a list once something is appended to it.
     """
 
     def __init__(self, kind: str) -> None:

@@ -29,12 +29,12 @@ from hearsay.histories.values import identity
 
 READ: Final = 0
 WRITE: Final = 1
-"""The values of ``TxnColumns.f``; an append counts as a write."""
+"""The code in ``TxnColumns.f`` for a write or an append."""
 
 OK: Final = 0
 FAILED: Final = 1
 INFO: Final = 2
-"""The values of ``TxnColumns.outcome``."""
+"""The code in ``TxnColumns.outcome`` for an indeterminate transaction."""
 
 NO_VERSION: Final = -1
 
@@ -192,7 +192,8 @@ class _Table:
             else:
                 objects = "lists" if self._lists else "registers"
                 raise MalformedHistory(
-                    f"op {op.index} has a {type(step).__name__}, which {objects} do not support",
+                    f"op {op.index} has a step of type {type(step).__name__},"
+                    f" which {objects} do not support",
                     field="call",
                 )
             key_column.append(key)

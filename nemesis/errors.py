@@ -38,7 +38,7 @@ class ImpossiblePlan(NemesisError, ValueError):
 
 
 class UnknownFault(ImpossiblePlan):
-    """There is no ``kind`` of fault with that name."""
+    """A kind of fault was requested that does not exist; ``kind`` is the name that was given."""
 
     def __init__(self, kind: str, known: Iterable[str]) -> None:
         super().__init__(f"{kind!r} is not one of {', '.join(known)}")

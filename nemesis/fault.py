@@ -100,9 +100,9 @@ __all__ = [
 
 
 class HealAll(Struct, frozen=True, tag_field="kind", tag="heal-all"):
-    """The fault that undoes all others: it heals links, and resumes, starts and readmits nodes.
+    """The fault that undoes all others.  Every schedule ends with it.
 
-    Every schedule ends with it.
+    It heals links, resumes paused nodes, starts stopped ones, and adds removed members back.
     """
 
     def describe(self) -> str:
@@ -117,8 +117,9 @@ Fault: TypeAlias = (
 def kind_of(fault: Fault) -> str:
     """Return the fault's name in journals: "isolate", "kill" ...
 
-    An ``Impair``, or a partition that does not cut its links, is named after its condition, such as
-    "slow", because checkers take the name of a partition to mean that links were cut.
+    Checkers assume that a name such as "isolate" means that links were cut. So a partition that
+    only degrades its links is named after their condition instead, such as "slow". The same goes
+    for an ``Impair``.
     """
     if isinstance(fault, Impair) or (isinstance(fault, Partition) and fault.how != CUT):
         return name_of(fault.condition)

@@ -38,8 +38,8 @@ class Injected:
     Attributes:
         fault: The fault as it was scheduled.
         kind: Its name ("isolate", "kill" ...).
-        nodes: The nodes that it hit or was aimed at: the killed ones, the smaller half, the bridge,
-            or the smaller end of a one-way cut.
+        nodes: The nodes that it hit or was aimed at: for example the killed nodes, the side of a
+            partition that has fewer nodes, or the node that bridges two sides.
         detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
         effect: True if the fault took effect, false if it did not, ``None`` if that is not known
@@ -134,7 +134,10 @@ async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
 
 
 async def heal_all(system: SystemUnderTest) -> str:
-    """Undo every fault that may be active: heal links, resume, start, then readmit all nodes.
+    """Undo every fault that may be active, on all links and all nodes.
+
+    This heals links, clocks and disks, resumes paused nodes, starts dead nodes, and adds removed
+    nodes back to the cluster, in that order.
 
     The caller need not know which faults are active, and repeating the call is harmless. A step is
     skipped if the system lacks the capability for it.
@@ -179,8 +182,8 @@ def check_supported(faults: Iterable[Fault], system: SystemUnderTest) -> None:
         for capability in () if isinstance(fault, HealAll) else fault.needs:
             if not isinstance(system, capability):
                 raise UnsupportedFault(
-                    f"{kind_of(fault)} needs a system that is {capability.__name__};"
-                    f" {type(system).__name__} is not"
+                    f"{kind_of(fault)} needs a system that implements {capability.__name__};"
+                    f" {type(system).__name__} does not"
                 )
         capable: Any = system
         if isinstance(fault, LinkFault) and (why := fault.unsuited(capable)) is not None:

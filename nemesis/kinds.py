@@ -1,7 +1,8 @@
-"""The kinds of faults that users can ask for by name, and what each stands for.
+"""The kinds of faults that users can ask for by name, such as "partition" or "kill".
 
-A kind has a list of variants, each a single fault or a series of faults. The variant aimed at the
-leader comes first. Every fault of a kind can also be asked for by its own name.
+Each kind stands for a list of *variants*. A variant is a single fault, such as "isolate the
+leader", or a ``FaultSeries``. The variant aimed at the leader comes first. Users can also name one
+of the faults within a kind: "bridge" instead of "partition".
 """
 
 from __future__ import annotations
@@ -94,9 +95,10 @@ DRIFT_PPM: Final = 4_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FaultSeries:
-    """The series repeats for the duration given to ``steps``; each fault occurs at least once.
+    """Faults that are injected one after another at a fixed rate, such as a rolling restart.
 
-    The series is repeated until its time is up, but contains each fault at least once.
+    Every ``period_ns`` the next fault begins, and it is undone ``held_ns`` later. After the last of
+    ``faults``, the series starts over.
     """
 
     faults: tuple[Fault, ...]
@@ -223,7 +225,7 @@ _LATE_ENDS: Final = tuple(
     )
     for whom, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
 )
-"""These series also kill nodes, because ``SlowClose`` has no effect unless a connection ends."""
+"""The variants of "slow-close": delay the closing of connections, and kill a node to close some."""
 
 
 _GOSSIP: Final = Meddled(Meddling.DROP_REQUEST, methods=("HeartbeatRPC",))
@@ -376,7 +378,9 @@ def _always(*variants: Variant) -> Callable[[Sequence[NodeId]], Sequence[Variant
 
 
 FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
-    "partition": FaultKind("links between nodes are cut, in all shapes", _partitions, nodes_min=2),
+    "partition": FaultKind(
+        "links between nodes are cut, in various patterns", _partitions, nodes_min=2
+    ),
     "kill": FaultKind("processes are killed (SIGKILL) and restarted later", _on_nodes(Kill)),
     "pause": FaultKind("processes are stopped (SIGSTOP) and resumed later", _on_nodes(Pause)),
     "slow": FaultKind("links get slower, by a latency with jitter", _always(*_SLOW)),
@@ -392,8 +396,8 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         _always(*_CLOCK),
         unsafe_for_leases=True,
     ),
-    "drift": FaultKind("clocks drift apart, but no more than leases allow", _always(*_DRIFT)),
-    "power": FaultKind("machines lose power, and all data that were not synced", _always(*_POWER)),
+    "drift": FaultKind("clocks drift apart, within what leases tolerate", _always(*_DRIFT)),
+    "power": FaultKind("machines lose power, so unsynced writes are lost", _always(*_POWER)),
     "crash": FaultKind(
         "processes crash at critical moments, such as between sync and answer", _always(*_CRASH)
     ),
@@ -426,7 +430,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         "leadership is transferred again and again", _always(*_TRANSFERS), nodes_min=2
     ),
     "latency": FaultKind(
-        "links get slower, by latencies of several distributions",
+        "links get random delays: normal, exponential or Pareto",
         _always(
             SlowLinks(
                 Leader(),
@@ -507,10 +511,13 @@ _SOME: Final = tuple(NodeId(f"n{number}") for number in range(5))
 """The nodes of a sample cluster that is large enough for every variant of every kind."""
 
 ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
-"""The kinds that work on any system, because they need only process signals and proxies."""
+"""The fault kinds that work on any system, because they need only process signals and proxies."""
 ANY_CLOCK: Final = suffered_by((Skewable,))
-"""The additional kinds that are possible if a library fakes the system's clocks."""
+"""The fault kinds that a system supports if a library fakes its clocks."""
 ANY_LINES: Final = ("weather",)
-"""The additional kinds that are possible if nodes send each other one message per line of text."""
+"""The fault kinds that a system supports if its nodes exchange one message per line of text.
+
+"weather" loses, repeats and reorders single messages, so a proxy must know where each one ends.
+"""
 ANY_FILES: Final = ("tear", "flip-bit", "power", "fill-disk")
-"""The additional kinds, all faults of files, that are possible if Hearsay runs the nodes."""
+"""The fault kinds that act on a node's files; they are possible if Hearsay runs the nodes."""

@@ -98,7 +98,10 @@ def _retargeted(
 def _taken_over(
     rng: random.Random, steps: Steps, others: Steps, nodes: Sequence[NodeId], until_ns: int
 ) -> Steps:
-    """Copy in one fault of ``others``, at its original time or just as one of ``steps`` ends."""
+    """Add a random fault from the other schedule.
+
+    It keeps its start time, or begins at the moment when a random fault of this schedule ends.
+    """
     if not others:
         return _repeated(rng, steps, others, nodes, until_ns)
     taken = rng.choice(others)
@@ -111,7 +114,7 @@ def _taken_over(
 def _crossed(
     rng: random.Random, steps: Steps, others: Steps, nodes: Sequence[NodeId], until_ns: int
 ) -> Steps:
-    """Join the steps of one schedule before a random time with those of the other after it."""
+    """Cut both schedules at one random time; join the start of one to the rest of the other."""
     del nodes
     cut_ns = rng.randrange(until_ns)
     first, then = (steps, others) if rng.random() < 0.5 else (others, steps)

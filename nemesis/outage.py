@@ -45,9 +45,9 @@ class Outage:
     def choose(self, fault: NodeFault, scene: Scene) -> Resolved:
         """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
 
-        1. If the target is a role, the fault hits fewer nodes (or none) where necessary, so that
-           all active faults together silence at most a minority of the members. In a cluster of one
-           or two nodes, they may silence one.
+        1. If the target is a role, such as the leader, overlapping faults must leave a majority in
+           action. So the fault may hit fewer nodes than planned, or none. In a cluster of one or
+           two nodes, one node may be put out of action.
         2. If the target is ``Named`` or ``All``, that limit does not apply. The result's ``note``
            says so if overlapping faults leave no majority.
 
@@ -71,7 +71,10 @@ class Outage:
         return self._within_minority(chosen, scene) if fault.silences and not asked else chosen
 
     def lost_majority(self, nodes: Iterable[NodeId], scene: Scene) -> str:
-        """Return a note if ``nodes`` and the already silent nodes leave no majority, else ""."""
+        """Return a note if hitting ``nodes`` as well leaves no majority in action, else "".
+
+        The result is also "" if no member was stopped or isolated before.
+        """
         before = self.silent - self.removed
         after = before.union(nodes) - self.removed
         if not before or len(after) <= self._may_lose(scene):
@@ -86,10 +89,10 @@ class Outage:
             return hit
         if spare <= 0:
             out = _said(others, "already out of action")
-            raise NobodyToHit(f"{out}, and a majority needs all other nodes")
+            raise NobodyToHit(f"{out}, and one more would leave no majority")
         chosen = scene.rng.sample(members, spare)
         nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
-        note = f"fewer nodes than planned, because {_said(others, 'already out of action')}"
+        note = f"hit fewer nodes to keep a majority, as {_said(others, 'already out of action')}"
         return Resolved(nodes, "; ".join(filter(None, (hit.note, note))))
 
     def _may_lose(self, scene: Scene) -> int:
@@ -98,5 +101,5 @@ class Outage:
 
 
 def _said(nodes: Sequence[NodeId], what: str) -> str:
-    """Return a text such as "n0 and n2 are out", or "" if there are no nodes."""
+    """Return "n0 is <what>" or "n0 and n2 are <what>"; return "" if there are no nodes."""
     return f"{' and '.join(nodes)} {'is' if len(nodes) == 1 else 'are'} {what}" if nodes else ""

@@ -1,8 +1,8 @@
 """The shapes of partitions, as the links that they cut (Jepsen calls these grudges).
 
-Only links between nodes are cut.  Clients still reach every node, so they can ask a stale leader
-and so expose it. The order of the nodes passed in decides where each ends up, so callers shuffle
-them.
+Only links between nodes are cut.  Clients still reach every node, so their calls can expose a stale
+leader. A node's place in the list passed in decides which side of the partition it is on, so
+callers shuffle the list.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def bridge(order: Sequence[NodeId]) -> frozenset[Link]:
 
 
 def non_transitive(order: Sequence[NodeId]) -> frozenset[Link]:
-    """Return the links between the first two nodes of ``order``; all others still hear both.
+    """Return the links to cut between the first two nodes of ``order``; the rest hear both.
 
     A cluster of two nodes is simply split.
     """

@@ -22,7 +22,8 @@ class Pace:
         first_ns: The time before the first fault, for the cluster to settle.
         duration_min_ns, duration_max_ns: The shortest and longest time that one fault is active.
         recovery_ns: The least time between two faults.
-        interval_ns: The upper limit on the average time between the starts of two faults.
+        interval_ns: The time allowed per fault, recovery included; it sets how many faults a run
+            gets.
         tail_ns: The quiet time at the end, after ``HealAll``.
     """
 
@@ -94,10 +95,11 @@ def plan(
 def _layer(
     windows: Sequence[tuple[int, int]], variants: Iterator[Variant], until_ns: int, pace: Pace
 ) -> list[Timed]:
-    """Fill each of ``windows``, a (start, duration) pair, with the next variant; return the steps.
+    """Schedule one item of ``variants`` in each time window, and return the timed faults.
 
-    A series that takes longer than its window delays the next variant.  Steps that would last into
-    the quiet time at the end are left out.
+    A window is a (start, duration) pair. An item is a single fault, or a ``FaultSeries`` of
+    several. If a series outlasts its window, the next item begins later. Faults that would last
+    into the final ``pace.tail_ns`` of the run are left out.
     """
     steps: list[Timed] = []
     free_ns = 0
@@ -120,10 +122,10 @@ def _steps(variant: Variant, at_ns: int, duration_ns: int) -> Sequence[Timed]:
 
 
 def _windows(rng: random.Random, until_ns: int, pace: Pace) -> list[tuple[int, int]]:
-    """Draw the (start, duration) of each fault, in nanoseconds rounded down to milliseconds.
+    """Draw the (start, duration) of each fault, in nanoseconds.
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
-    random, so all faults always fit.
+    random, so all faults always fit. Times are rounded down to whole milliseconds.
     """
     available_ns = until_ns - pace.first_ns - pace.tail_ns
     least_ns = pace.duration_min_ns + pace.recovery_ns
@@ -147,7 +149,10 @@ def _whole(time_ns: int) -> int:
 
 
 def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator[Variant]:
-    """Yield variants forever: each round takes one from each of ``decks``, in random order."""
+    """Yield faults forever, in rounds: one of each fault kind, in random order.
+
+    ``decks`` has one endless iterator for each kind.
+    """
     while True:
         for deck in rng.sample(decks, len(decks)):
             yield next(deck)
@@ -156,7 +161,10 @@ def _in_turn(rng: random.Random, decks: Sequence[Iterator[Variant]]) -> Iterator
 def _dealt(
     rng: random.Random, variants: Sequence[Variant], *, leader_first: bool
 ) -> Iterator[Variant]:
-    """Yield ``variants`` in shuffled rounds, forever; ``leader_first`` puts variant 0 first."""
+    """Yield the variants of one fault kind forever, shuffled anew for each round.
+
+    ``variants[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
+    """
     first, *others = variants
     if leader_first:
         yield first

@@ -52,7 +52,7 @@ class Relay(Struct, frozen=True, tag_field="role", tag="relay"):
 
 
 class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
-    """A target: a node that is the most pulls away from the leader; ties are broken at random."""
+    """A target: the last node of the longest replication chain; ties are broken at random."""
 
 
 ChainRole: TypeAlias = Puller | Relay | ChainEnd
@@ -107,7 +107,7 @@ def resolve(
             if leader is None:
                 return Resolved((rng.choice(nodes),), _NO_LEADER)
             if leader not in nodes:
-                note = "random node, because the leader cannot be hit"
+                note = "random node, because the leader is already out of action"
                 return Resolved((rng.choice(nodes),), note)
             return Resolved((leader,), "leader")
         case Follower():
@@ -154,7 +154,7 @@ def describe_target(target: Target) -> str:
         case Relay():
             return "a follower that others pull from"
         case ChainEnd():
-            return "the end of the longest chain"
+            return "the last node of the longest chain"
         case _:
             assert_never(target)
 
@@ -162,7 +162,7 @@ def describe_target(target: Target) -> str:
 def _follower(nodes: Sequence[NodeId], leader: NodeId | None, rng: random.Random) -> Resolved:
     followers = [node for node in nodes if node != leader]
     if not followers:
-        return Resolved(tuple(nodes), "leader, because there is no other node")
+        return Resolved(tuple(nodes), "leader, because there is no follower to hit")
     note = _NO_LEADER if leader is None else "follower"
     return Resolved((rng.choice(followers),), note)
 

@@ -49,7 +49,7 @@ def parse(text: str) -> dict[str, Any]:
         raise MalformedToml(int(line or text.count("\n") + 1), (), problem) from error
     except ValueError as error:  # Python refuses numbers with thousands of digits.
         raise MalformedToml(
-            _line_with(_DIGITS, text), (), "a number has too many digits"
+            _line_with(_DIGITS, text), (), "a number has too many digits; the limit is 64 bits"
         ) from error
     except RecursionError as error:
         raise MalformedToml(_line_with(_DEEP, text), (), "values are nested too deeply") from error
@@ -84,7 +84,10 @@ def line_of(text: str, field: Field) -> int:
 
 
 def _places(text: str) -> Iterator[tuple[int, Field]]:
-    """Yield (line number, path) for each table and key; multi-line strings may match wrongly."""
+    """Yield (line number, key path) for each table header and each key.
+
+    A line within a multi-line string may be mistaken for a header or key.
+    """
     table: Field = ()
     counts: dict[Field, int] = {}
     for number, line in enumerate(text.splitlines(), start=1):
@@ -99,7 +102,11 @@ def _places(text: str) -> Iterator[tuple[int, Field]]:
 
 
 def _located(parts: tuple[str, ...], counts: dict[Field, int]) -> Field:
-    """Return the path ``parts`` with the current index inserted after each enclosing array."""
+    """Return the key path of a table header, with indexes into the arrays of tables above it.
+
+    For example, ``[fault.how]`` after the third ``[[fault]]`` gives ``("fault", 2, "how")``.
+    ``counts`` has the index of the latest table in each array.
+    """
     place: Field = ()
     for index, part in enumerate(parts):
         place = (*place, part)

@@ -77,9 +77,13 @@ class _Table:
         if times > 1 and every <= 0:
             raise self._wrong("times", "needs the field 'every', the time between repetitions")
         if times > steps_max:
-            raise self._wrong("times", f"{times}: a schedule has at most {STEPS_MAX:,} faults")
+            raise self._wrong(
+                "times", f"{times} is too many; a schedule may have at most {STEPS_MAX:,} faults"
+            )
         if at + (times - 1) * every + lasts > TIME_MAX_NS:
-            raise self._wrong("times", f"{times}: the last repetition ends after {_LONGEST}")
+            raise self._wrong(
+                "times", f"{times}: the last repetition ends after the limit of {_LONGEST}"
+            )
         fault = self._fault()
         if (found := misfit(fault, nodes)) is not None:
             raise self._wrong(*found)
@@ -104,13 +108,16 @@ class _Table:
         except msgspec.ValidationError as error:
             raise self._invalid(error) from error
         if isinstance(fault, HealAll):
-            problem = "not needed: every schedule ends by healing all; set the time with heal_at"
+            problem = "heal-all is added to every schedule automatically; set its time with heal_at"
             raise self._wrong("kind", problem)
         self._require_known(given, fault, ())
         return fault
 
     def _require_known(self, given: Mapping[str, Any], made: msgspec.Struct, path: Field) -> None:
-        """Refuse keys of ``given``, at any depth, that ``made`` lacks: msgspec ignores them."""
+        """Refuse unknown keys in a TOML table, at any depth; msgspec would ignore them.
+
+        ``given`` is the table, and ``made`` is the struct that msgspec converted it to.
+        """
         known = {str(made.__struct_config__.tag_field), *made.__struct_fields__}
         for name, value in given.items():
             (stored,) = _as_stored({name: value})
@@ -182,6 +189,6 @@ def _nanoseconds(value: object) -> float | None:
 
 
 def _wrong(text: str, field: Field, problem: str) -> MalformedSchedule:
-    """Return the error for ``problem``, naming the line and the last key of the path ``field``."""
+    """Return an error that reads "LINE: KEY: PROBLEM"; KEY is the last part of ``field``."""
     name = f"{field[-1]}: " if field[-1] else ""
     return MalformedSchedule(f"{line_of(text, field)}: {name}{problem}")

@@ -2,7 +2,7 @@
 
 ``python -m hearsay.protos.generate`` writes the files.  ``--check`` makes it name every file that
 differs from what would be written, and then exit with 1.  The result depends on the installed
-versions of grpcio-tools and mypy-protobuf, which the lock fixes.
+versions of grpcio-tools and mypy-protobuf, which ``requirements.lock`` pins.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def generate(target: Path) -> None:
 
 
 def stale_files() -> list[str]:
-    """Return the names in ``protos/generated`` that differ from a fresh generation, in order."""
+    """Return the sorted names of the generated files that are outdated, missing or left over."""
     with tempfile.TemporaryDirectory() as directory:
         generate(Path(directory))
         fresh = _contents(Path(directory) / PACKAGE)

@@ -1,8 +1,8 @@
 """The conditions that a fault can impose on a one-way link, and how their effects are drawn.
 
 A condition is imposed on links and lifted again. Several may be active at the same time, and their
-effects combine. Live runs apply them to connections, bytes and calls (in proxies), simulated runs
-to messages. Both draw their random numbers here.
+effects combine. In live runs, proxies apply them to connections, bytes and calls. Simulated runs
+apply them to messages. Both draw their random numbers here.
 """
 
 from __future__ import annotations
@@ -88,8 +88,8 @@ class SlowClose(Struct, frozen=True, tag_field="condition", tag="slow-close"):
 class Crowded(Struct, frozen=True, tag_field="condition", tag="crowd"):
     """A limit on the number of connections from the source to the target.
 
-    Further connections are refused, visibly. If more exist when the limit is imposed, the newest
-    are broken.
+    Further connections are refused, so the source gets an error. If more exist when the limit is
+    imposed, the newest are broken.
     """
 
     connections_max: int
@@ -160,7 +160,7 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
         how: The effect on a call that is hit.
         methods: The names of the affected RPC methods, such as "HeartbeatRPC"; empty means all.
         probability: Probability that a call is hit, independently of the others.
-        latency_ns: Longest delay by ``DELAY``; each delay is drawn uniformly from 0 to this.
+        latency_ns: The longest delay if ``how`` is ``DELAY``; delays are uniform from 0 to this.
         status: The gRPC status code with which ``FAIL`` answers.
     """
 
@@ -229,7 +229,7 @@ MEDDLED_CALLS: Final = {
     Meddling.DROP_REPLY: "are executed, but not answered",
     Meddling.DUPLICATE: "arrive twice",
     Meddling.DELAY: "are delayed",
-    Meddling.REORDER: "are overtaken by the next one",
+    Meddling.REORDER: "are overtaken by the next call",
     Meddling.FAIL: "fail",
 }
 """The words that describe the effect of each ``Meddling`` on calls."""
@@ -280,7 +280,7 @@ class Fate(NamedTuple):
         lost: It never arrives.
         copies: The number of times that it arrives.
         late_ns: The time by which it is delayed.
-        how: The effect of a ``Meddled`` condition on it; ``None`` if no such condition hit it.
+        how: The ``Meddling`` that hit the call, such as ``DROP_REPLY``; ``None`` if none did.
         status: The gRPC status code with which it fails; 0 if it does not.
     """
 

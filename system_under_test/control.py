@@ -1,6 +1,6 @@
 """The interface through which the harness controls a system under test and injects faults.
 
-Operations are coroutines that return when the change has really taken effect. A simulated system
+Its methods are coroutines that return when the change has really taken effect. A simulated system
 completes them without suspending. A system shows which faults it supports by the protocols it
 implements (``Killable``, ``Partitionable`` ...), tested with ``isinstance``.
 """
@@ -44,7 +44,7 @@ class Evidence:
     effect: bool | None = None
 
 
-UNMET: Final = Evidence("it met no traffic that it could disturb", effect=False)
+UNMET: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
 """The ``Evidence`` for a link condition that never affected any traffic."""
 
 
@@ -119,20 +119,23 @@ class Partitionable(Protocol):
         """
 
     async def reset(self, links: Collection[Link]) -> Evidence:
-        """Break the current connections of ``links``, visibly; new ones may be made.
+        """Break the current connections of ``links``, as a TCP reset does; new ones may be made.
 
         Return what happened, for example "broke 3 connections".
         """
 
     async def heal(self) -> str:
-        """Lift all conditions from all links; return what happened since the last heal."""
+        """Lift all conditions from all links, and describe what they did to the traffic.
+
+        The text covers the time since the last ``heal``: "dropped 812 bytes on 4 links".
+        """
 
 
 @runtime_checkable
 class Reconfigurable(Protocol):
     """A system whose membership can change while it runs.
 
-    Operations return what happened, such as "n2 was removed", or why nothing did.
+    Its methods report what they did, such as "n2 was removed", or why they did nothing.
     """
 
     async def add(self, node: NodeId) -> Evidence:
@@ -172,7 +175,10 @@ class Skewable(Protocol):
 
 @runtime_checkable
 class Fillable(Protocol):
-    """A system whose nodes' disks can be full. ``Killable.start`` brings back a node that died."""
+    """A system whose nodes' disks can be made full.
+
+    A node may die of a full disk; ``Killable.start`` starts it again.
+    """
 
     async def impose_on_disk(self, node: NodeId, condition: Full) -> None:
         """Impose ``condition`` on the node's disk, in addition to any active conditions.
@@ -183,7 +189,8 @@ class Fillable(Protocol):
     async def lift_from_disk(self, node: NodeId, condition: Full) -> Evidence:
         """Undo one ``impose_on_disk`` with the same condition. Do nothing if it is not active.
 
-        Return whether it affected any write: "slowed or failed 12 file operations".
+        Return an ``Evidence`` of what the condition did while it was active, such as "slowed or
+        failed 12 file operations".
         """
 
     async def repair_disk(self, node: NodeId) -> None:
@@ -217,17 +224,20 @@ class Powered(Protocol):
 class Damageable(Protocol):
     """A system whose nodes' files can be damaged while the node is down.
 
-    Operations return what happened.
+    Each method returns an ``Evidence`` that describes what happened.
     """
 
     async def tear_log(self, node: NodeId) -> Evidence:
         """Kill the node in the middle of a write: its log ends with an incomplete record."""
 
     async def flip_bit(self, node: NodeId) -> Evidence:
-        """Kill the node and damage durable data; the node notices the damage when it restarts."""
+        """Kill the node, corrupt data that it had synced, and return what was damaged.
+
+        The node notices the damage when it restarts.
+        """
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
-        """Start nodes after ``flip_bit``; return how they reacted to the damage."""
+        """Start nodes whose files ``flip_bit`` has corrupted; return how they reacted."""
 
 
 class Moment(Enum):

@@ -14,4 +14,4 @@ SECOND: Final = 1_000_000_000
 """One second in nanoseconds. ``US`` and ``MS`` are a microsecond and a millisecond."""
 
 PPM: Final = 1_000_000
-"""A ratio of 1 in parts per million."""
+"""One million, the denominator of rates that are given in parts per million."""

@@ -16,10 +16,10 @@ class WrongClock:
 
     1. Even without faults it may start at ``offset`` and run ``drift_ppm`` parts per million too
        fast, or too slow if that is negative.
-    2. It can be set forward and back. When it is set back, it stands still until the new time
-       catches up, so its reading never decreases.
-    3. After imposing a ``Strobing``, the caller must call ``flip`` at the end of every period. It
-       must pass the same object, because strobes are told apart by identity.
+    2. It can be set forward and back. When it is set back, its reading stands still until it has
+       waited out the difference, so the reading never decreases.
+    3. After imposing a ``Strobing``, the caller must call ``flip`` at the end of every period,
+       with that very ``Strobing`` object: equal ones are told apart by identity.
     """
 
     __slots__ = ("_ahead", "_conditions", "_drift_ppm", "_offset", "_rate_ppm", "_shown", "_since")
@@ -35,7 +35,7 @@ class WrongClock:
         self._shown = Nanos(0)
         self._conditions: list[ClockCondition] = []
         self._ahead: set[int] = set()
-        """The ``id()`` of each ``Strobing`` whose offset is currently added to the clock."""
+        """The ``id()`` of each ``Strobing`` fault that has the clock set forward at the moment."""
 
     def show(self, true: int) -> Nanos:
         """Return what the clock shows at the true time ``true``."""
@@ -49,9 +49,9 @@ class WrongClock:
         return time
 
     def true_time(self, time: int, true: int) -> int:
-        """Return the true time at which the clock will show ``time``.
+        """Return the true time at which the clock will show the reading ``time``.
 
-        ``true`` is the current true time; return it if the clock has already reached ``time``.
+        The argument ``true`` is the current true time. The result is never earlier than that.
         """
         if time <= self._shown:
             return true
@@ -104,7 +104,8 @@ class WrongClock:
     def flip(self, strobing: Strobing, true: int) -> bool:
         """Set the clock forward or back, because a period of ``strobing`` is over.
 
-        Return whether the condition is still active, so that ``flip`` must be called again.
+        The argument ``true`` is the current true time. Return whether ``strobing`` is still
+        imposed; if so, ``flip`` must be called again after the next period.
         """
         if not any(held is strobing for held in self._conditions):
             return False

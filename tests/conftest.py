@@ -50,7 +50,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out the tests with a marker that must be asked for by name, as in ``-m deep``."""
+    """Leave out tests with a marker of ``ASKED_FOR``, unless ``-m`` names it, as in ``-m deep``."""
     for item in items:
         if {"histories", "depth"} & set(getattr(item, "fixturenames", ())):
             item.add_marker("hypothesis")
@@ -62,7 +62,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """Keep the garbage collector from scanning all modules and tests again and again."""
+    """Make garbage collection rare, so that it does not keep scanning all modules and tests."""
     collect_seldom()
 
 
@@ -77,7 +77,7 @@ def golden(request: pytest.FixtureRequest) -> GoldenFiles:
 
 @pytest.fixture
 def histories(request: pytest.FixtureRequest) -> int:
-    """Return how many random histories of a model to check."""
+    """Return how many random histories a test should check for each model (``--histories``)."""
     return int(request.config.getoption("--histories"))
 
 

@@ -21,14 +21,17 @@ def op_of(index: int, process: int, call: Call, outcome: Outcome, during: tuple[
 
 
 def crashed(calls: Sequence[Call]) -> list[Op]:
-    """Make crashed operations, each of a client of its own, that are called from the start on."""
+    """Make an indeterminate operation of each call; the n-th is invoked by process n at time n."""
     return [
         op_of(n, n, call, Indeterminate("crashed"), (n, FOREVER)) for n, call in enumerate(calls)
     ]
 
 
 def late_reads(values: list[int | None], since: int) -> list[Op]:
-    """Make reads of key "x" that return ``values``; their indices begin with ``since``."""
+    """Make one read of key "x" for each of ``values``, in sequence from time 10,000 on.
+
+    ``since`` is the index of the first of these operations.
+    """
     return [
         op_of(since + n, 10_000, Read("x"), Ok((value,)), (10_000 + 2 * n, 10_001 + 2 * n))
         for n, value in enumerate(values)

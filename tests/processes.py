@@ -13,7 +13,10 @@ TIMEOUT_S = 120
 
 
 def python(*arguments: str | Path, cwd: Path = ROOT, **variables: str) -> str:
-    """Return what Python prints, which must succeed; ``variables`` go into its environment."""
+    """Run Python, assert that it succeeds, and return its stdout.
+
+    ``variables`` are added to its environment.
+    """
     done = subprocess.run(
         [sys.executable, *arguments],
         cwd=cwd,

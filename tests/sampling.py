@@ -1,4 +1,4 @@
-"""Divide the cases of a test between ``nox -s tests`` and ``nox -s deep``."""
+"""Run a few cases of a test in ``nox -s tests``, and leave the rest to the slow ``nox -s deep``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 
 def deep_after(count: int, cases: Iterable[object]) -> list[object]:
-    """Return ``cases`` as parameters of a test; all but the first ``count`` are marked deep."""
+    """Return ``cases`` as test parameters; all but the first ``count`` get ``pytest.mark.deep``."""
     rows = (case if isinstance(case, tuple) else (case,) for case in cases)
     return [
         pytest.param(*row, marks=[pytest.mark.deep] if place >= count else [])

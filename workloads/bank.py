@@ -1,10 +1,10 @@
-"""Transfers between accounts, and snapshots of all accounts (Jepsen's bank).
+"""Transfers between accounts, and reads of all balances at once (Jepsen's bank).
 
 A transfer is one request with two increments.  A snapshot is one transaction that reads every
 account.  Transfers only move money, so the sum of all accounts must be the same in every snapshot.
 
-Finds: snapshots in which money has appeared or vanished: half-done transfers, reads from two
-moments, or a request of which half was lost.
+Finds: snapshots in which money has appeared or vanished, because they saw a transfer half done,
+mixed balances from two moments, or because one increment of a transfer was lost.
 Misses: stale snapshots, whose sum is right, too; and whole transfers that are lost or made twice.
 """
 
@@ -51,7 +51,7 @@ class Funds(Enum):
     """All accounts start at 0 and may go negative."""
 
     GIVEN = "given"
-    """The first snapshot determines the initial balances; no account may go negative."""
+    """The first read of all accounts gives the initial balances; no account may go negative."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,10 +60,12 @@ class BankOptions:
 
     accounts: int = option(8, "number of accounts", least=2)
     amount_max: int = option(10, "largest amount of a transfer; the smallest is 1", least=1)
-    snapshots_percent: int = option(50, "percentage of snapshots; the rest are transfers", most=100)
+    snapshots_percent: int = option(
+        50, "percentage of calls that read all accounts; the rest are transfers", most=100
+    )
     funds: Funds = option(
         Funds.BORROWED,
-        "balances at the start: all 0 (accounts may go negative), or as the first snapshot shows",
+        "balances at the start: all 0 (accounts may go negative), or as the first read finds them",
     )
 
 
@@ -101,7 +103,7 @@ class Bank:
 
 @dataclass(frozen=True, slots=True)
 class Transfers:
-    """Generates transfers and snapshots without end."""
+    """Generates an endless mix of transfers and of transactions that read all accounts."""
 
     options: BankOptions
     draws: Draws

@@ -25,7 +25,7 @@ class Workload(Protocol):
 
     @property
     def options(self) -> object:
-        """Return the options, a dataclass as ``hearsay.workloads.options`` describes it."""
+        """Return the options: a frozen dataclass whose fields are made by ``options.option``."""
 
     @property
     def form(self) -> Form:

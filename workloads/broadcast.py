@@ -36,10 +36,10 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BroadcastOptions:
-    """The frequency of reads, and the size to which the sets grow."""
+    """The options of broadcast, in which each message is an element that is added to a set."""
 
     reads_percent: int = option(40, "percentage of reads", most=100)
-    calls_per_set: int = option(400, "calls after which a set is replaced by a new one", least=1)
+    calls_per_set: int = option(400, "number of calls before a set is replaced", least=1)
 
 
 @dataclass(frozen=True, slots=True)

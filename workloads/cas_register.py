@@ -30,9 +30,9 @@ class CasRegisterOptions(RegisterOptions):
 
     reads_percent: int = option(25, "percentage of reads", most=100)
     writes_percent: int = option(
-        30, "percentage of writes among calls that are not reads", most=100
+        30, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
     )
-    ops_per_key: int = option(60, "calls after which a key is replaced by a new one", least=1)
+    ops_per_key: int = option(60, "number of calls before a key is replaced", least=1)
     values: int = option(5, "number of different values that are written", least=1, most=1000)
     value_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of the written values"

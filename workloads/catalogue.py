@@ -52,7 +52,7 @@ _MODULES: Final[Mapping[str, str]] = MappingProxyType(
 class _Workloads(Mapping[str, Workload]):
     """A mapping from names to workloads that imports each workload's module on first use.
 
-    Checking a small file needs only one workload, and takes less time than importing them all.
+    Importing all of them would take longer than checking a small file, which needs only one.
     """
 
     def __getitem__(self, name: str) -> Workload:
@@ -93,7 +93,11 @@ def workload(name: str, settings: Mapping[str, Setting] | None = None) -> Worklo
 
 
 def clients(settings: Mapping[str, Setting]) -> ClientOptions:
-    """Return the client options that ``settings`` select. Raises BadOption for a bad value."""
+    """Return the default client options with ``settings`` applied.
+
+    Raises:
+        BadOption: A setting is out of range.
+    """
     return with_settings(CLIENTS, settings)
 
 

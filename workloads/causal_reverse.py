@@ -1,4 +1,4 @@
-"""Registers written once, one after the other, and snapshots of many (Jepsen's causal-reverse).
+"""Registers written once each, in order, and read many at a time (Jepsen's causal-reverse).
 
 A read that sees a write must also see every write that was acknowledged before that one was sent.
 This is the order of real time, which serializability alone does not promise.

@@ -124,8 +124,8 @@ def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
 
     ``key`` holds the list [value, version]. Each version also has a guard key. A put appends to its
     version's guard key and then overwrites that with a number. Appending to a number is refused, so
-    every later put for that version fails. The guard keys of future versions are unused too, so
-    clients must not name a future version.
+    every later put for that version fails. Clients must not name a future version: its guard key is
+    still unused, so the put would wrongly succeed.
     """
     cell = f"{key}@{version}"
     return core.Txn(
@@ -187,16 +187,18 @@ def _executed(
         case Txn(micro=micro), _ if results == (core.APPLIED,) * len(micro):
             return _ok(call, ())  # Raw entries: one command for each step, none with a value.
         case _:
-            return Indeterminate(f"malformed answer: {len(results)} results, refused: {refused}")
+            return Indeterminate(
+                f"malformed answer: {len(results)} unexpected results, refusals: {refused}"
+            )
 
 
 def json_of_entry(element: Scalar) -> str:
-    """Return the raw entry that holds ``element``; ``None`` makes an entry without content."""
+    """Return the JSON of a raw entry that holds ``element``, or "{}" if the element is None."""
     return json.dumps({} if element is None else {_ELEMENT: _stored(element)})
 
 
 def _log_read(page: LogEntries) -> Outcome:
-    """Return the outcome of a log read: the number of dropped entries, then the kept elements."""
+    """Return the outcome of a log read: (count of entries lost to compaction, *other elements)."""
     raw = [command for entry in page.entries for command in entry.commands]
     try:
         elements = [_element(json.loads(command.json)) for command in raw]  # type: ignore[union-attr]
@@ -206,7 +208,10 @@ def _log_read(page: LogEntries) -> Outcome:
 
 
 def _element(entry: dict[str, Any]) -> Any:
-    """Return the element of a raw entry.  Raises KeyError if it has other content."""
+    """Return the value that ``json_of_entry`` put into ``entry``, or None if the entry is empty.
+
+    Raises KeyError if the entry has only other fields.
+    """
     return entry[_ELEMENT] if entry else None
 
 
@@ -214,7 +219,7 @@ _ELEMENT: Final = "element"
 
 
 _NOT_A_LIST: Final = "which is not a list"
-"""The end of the store's message when it refuses to append to a number."""
+"""The end of the reason that Hearsay's own cluster gives when it refuses to append to a number."""
 
 
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
@@ -227,7 +232,11 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
 
 
 def _told(step: Read | Send | Poll, held: core.Value) -> Value:
-    """Return the answer to ``step``, given the value of its key right after the step."""
+    """Return the result of one step of a transaction, as the history records it.
+
+    The cluster only reports ``held``, the value of the step's key after the step. A read returns
+    that value, a send the offset of its last element, and a poll offsets and messages in turn.
+    """
     log = held if isinstance(held, tuple) else ()
     match step:
         case Read():
@@ -243,5 +252,5 @@ def _told(step: Read | Send | Poll, held: core.Value) -> Value:
 
 def _stored(value: Scalar) -> core.Scalar:
     # True == 1 and 1.0 == 1 would make two writes look alike to a checker.
-    assert not isinstance(value, bool | float), f"the store holds no {value!r}"
+    assert not isinstance(value, bool | float), f"cannot store a bool or a float: {value!r}"
     return value

@@ -27,25 +27,26 @@ class Contact(Enum):
 class ClientOptions:
     """The behavior of clients.
 
-    The defaults hide the fewest bugs: no request is repeated, and no client leaves a faulty node.
+    The defaults are chosen to expose bugs: a request that may have been executed is never repeated,
+    and a client keeps asking the same node first, even a faulty one.
     """
 
     clients: Contact = option(
         Contact.PINNED,
-        "node that a client asks first: always the same one, each time the next, or the leader",
+        "node that a client asks first: always the same one, round-robin, or the leader",
     )
     burst: int = option(
         0,
-        f"average number of calls that begin together; 0 means {TXN_BURST} for append, wr and mini"
-        " with --system, otherwise 1",
+        f"average number of calls that begin together; 0 picks 1, but {TXN_BURST} if --system is"
+        " given and the workload is append, wr or mini",
         most=1000,
     )
     reconnect_ops: int = option(
-        0, "answers after which a client is replaced by a new one; 0 means only when necessary"
+        0, "number of answers after which a client reconnects; 0 means only when necessary"
     )
     retries: Retries = option(
         Retries.NONE,
-        "requests that a client retries: only refused ones, or all (the cluster drops duplicates)",
+        "retry policy: retry only refused requests, or all (the cluster drops duplicates)",
     )
 
     @property

@@ -1,15 +1,15 @@
-"""Inserts that clients make only if nothing is there (Jepsen's test of Adya's G2, by predicates).
+"""Transactions that check for emptiness and insert (Jepsen's test of Adya's G2, by predicates).
 
-Each key has two cells, which are lists. In one transaction, a client reads both and adds an element
-to one. At most one such transaction on a key may find both cells empty. Hearsay's own store cannot
-make a write depend on a read, so later transactions add their elements, too; that does no harm.
+Each key has two lists, called cells. In one transaction, a client reads both and adds an element to
+one. At most one such transaction on a key may find both cells empty. In Jepsen's test, a client
+inserts only in that case. Here it always does, because Hearsay's own store cannot make a write
+depend on a read; that does no harm.
 
 Finds: two transactions that each missed what the other inserted, into the other cell (write skew)
 or into the same one (lost update), and whatever else is not serializable, such as reads of refused
 inserts.
 Misses: anomalies of range or predicate queries, which a key-value store does not have; and stale
-reads, which serializability allows. The workload append finds stale reads, and can check the same
-files.
+reads, which serializability allows. To find those, check the same history with --workload append.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def _look_again(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of final reads: every worker reads both cells of the latest keys."""
+    """Return the final reads: every worker reads the lists KEY.a and KEY.b of each recent key."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     return EachWorker(Sequence(tuple(Txn(key, _look(key)) for key in tuple(recent)[:keys_max])))
 

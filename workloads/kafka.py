@@ -8,8 +8,8 @@ two offsets (duplicate), offsets with two messages (inconsistent-offsets), consu
 messages (poll-skip) or get them again (nonmonotonic-poll), producers whose messages change places
 (nonmonotonic-send), and refused messages that are polled (G1a).
 Misses: messages lost from the end of a log, which look like late ones and are only counted.  In
-files of other tools it also misses cycles of writes across logs (G0), which Kafka allows; the
-workload log finds them.
+files of other tools it also misses cycles of writes across logs (G0), which Kafka allows;
+--workload log finds those.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Consumers:
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         step, inner = self.inner.next(context)
-        assert isinstance(inner, KeyedCalls), "KeyedCalls always returns a KeyedCalls"
+        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
         match step:
             case Invoke(process=process, call=Txn(key=key, micro=(Poll(start=None),))):
                 start = self.offsets.get(process, {}).get(key, 0)
@@ -59,7 +59,7 @@ class Consumers:
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
-        assert isinstance(inner, KeyedCalls), "KeyedCalls always returns a KeyedCalls"
+        assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
         process, offsets = completion.process, dict(self.offsets)
         match completion.call, completion.outcome:
             case _, Indeterminate():
@@ -80,7 +80,7 @@ def _call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def poll_all(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of final reads: every worker polls the latest logs from offset 0."""
+    """Return the final reads: every worker polls the most recently used logs from offset 0."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     polls = (Txn(key, (Poll(key, 0),)) for key in tuple(recent)[:keys_max])
     return EachWorker(Sequence(tuple(polls)))

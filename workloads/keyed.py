@@ -62,8 +62,8 @@ class KeyDistribution(Enum):
 class KeyOptions:
     """The options that spread calls over keys."""
 
-    keys_active: int = option(5, "keys in use at one time", least=1, most=1000)
-    ops_per_key: int = option(200, "calls after which a key is replaced by a new one", least=1)
+    keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
+    ops_per_key: int = option(200, "number of calls before a key is replaced", least=1)
     concurrency_per_key_max: int = option(6, "limit on calls in flight on one key", least=1)
     key_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of calls over the keys in use"
@@ -122,7 +122,7 @@ class Key:
 
 
 MakeCall: TypeAlias = Callable[[Key, ProcessId, int], Call]
-"""Makes the next call of a process on a key, given a number uniform in 0 .. 2**32 - 1."""
+"""Makes the next call of a process on a key; the int is a random number in 0 .. 2**32 - 1."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,7 +200,8 @@ def read_recent(calls: Iterable[Call], keys_max: int) -> Generator:
 def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
     """Return a read of each of the last ``keys_max`` keys in ``calls``, latest first.
 
-    If transactions used a key, its read is a transaction over all the subkeys that they touched.
+    A transaction's key may stand for a group, such as k0 for k0.0 and k0.1. The read is then a
+    transaction that reads every member of the group that ``calls`` touched.
     """
     used: dict[str, set[str]] = {}
     for call in reversed(tuple(calls)):
@@ -278,7 +279,10 @@ class KeyedWorkload(Generic[Chosen]):
 def reads_and(
     change: Callable[[Key, int], Call],
 ) -> Callable[[MixOptions, Key, ProcessId, int], Call]:
-    """Return a ``KeyedWorkload.call`` that either reads or returns ``change(key, number)``."""
+    """Return a function for ``KeyedWorkload.call`` that mixes reads with one kind of update.
+
+    ``reads_percent`` of its calls are reads. ``change(key, random_number)`` makes the others.
+    """
 
     def call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Call:
         del process
@@ -292,7 +296,7 @@ def _fresh(number: int) -> Key:
 
 
 def _observed(completion: Completion, key: Key) -> Scalar:
-    """Return the new ``key.observed``: the value, version or offset that ``completion`` shows."""
+    """Return the latest known value, version or offset of ``key`` after ``completion``."""
     outcome = completion.outcome
     if not isinstance(outcome, Ok):
         return key.observed

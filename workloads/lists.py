@@ -3,9 +3,9 @@
 Every element is appended only once to its list, and a read returns the whole list.  So a read shows
 which appends had taken effect, how often, and in which order.
 
-Finds: what the workload set finds, and also elements that are duplicated or out of order: a request
-that is executed twice shows in the next read.
-Misses: nothing that a single key can show.  For anomalies between several keys, see append.
+Finds: everything that --workload set finds, and also elements that are duplicated or out of order:
+a request that is executed twice shows in the next read.
+Misses: only anomalies between several keys (see the workload append).
 """
 
 from __future__ import annotations

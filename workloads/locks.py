@@ -1,16 +1,17 @@
 """Independent locks with fencing tokens, built on compare-and-set.
 
-A process that acquires a lock releases it next.  It gets the log index of its request as a token,
-which must grow from one holder to the next (Kleppmann 2016).  If nobody knows whether a process got
-a lock or gave it back, its successor releases the lock in its name.  If hold-ms is set, a process
-keeps each lock for a while, and does nothing else: a lease must not end meanwhile.
+A process acquires a lock, and releases it with its next call.  Its token is the log index of its
+request, and must grow from one holder to the next (Kleppmann 2016).  If either call has an unknown
+outcome, the process that replaces the caller releases the lock for it.  The option hold-ms makes a
+process idle while it holds a lock; a system whose locks expire must not take it away meanwhile.
+Calls on a lock reveal little while it is held, and nothing after a release of unknown outcome.  So
+the workload uses many locks, each for a short time.
 
 Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
 a token that does not grow: the effects of a compare-and-set that must not succeed.
-Misses: stale reads, because nothing is read, and the updates that are lost when two clients work
-under one lock.  (The system etcd_lock shows these: it makes the calls of other workloads under a
-lock.) Calls on a lock reveal little while it is held, and nothing after a release of unknown
-outcome. So the workload uses many locks, each for a short time.
+Misses: stale reads, because nothing is read; and updates that are lost when two clients work under
+one lock.  To find such lost updates, run another workload on the system etcd_lock, which makes each
+call under a lock.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ def _owner(release: Release) -> int:
 
 
 def _held(calls: KeyedCalls) -> Generator:
-    assert isinstance(calls.options, LockOptions), "the lock workload has LockOptions"
+    assert isinstance(calls.options, LockOptions), "the lock workload needs LockOptions"
     return LockCalls(calls, Nanos(calls.options.hold_ms * 1_000_000))
 
 
@@ -109,7 +110,7 @@ def _call(options: LockOptions, key: Key, process: ProcessId, number: int) -> Ca
 
 
 def _one_more(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final generator: one call that acquires a previously unused lock."""
+    """Return the generator of the final phase: one call, on a new lock that nobody can hold."""
     del calls, keys_max
     return Sequence((Acquire("final", "final"),))
 

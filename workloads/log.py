@@ -1,13 +1,14 @@
 """Batches of raw entries in the replicated log itself (``put_all``), read back from any node.
 
 The store does not interpret these entries. A read shows what one node has applied: it may be
-behind, but must be a prefix of the one log. The entries of a batch are adjacent; an entry without
-content is a batch of its own. At the end one more batch is acknowledged before the log is read, so
-an entry that is missing before that batch is lost, not just late.
+behind, but must be a prefix of the one log. The entries of a batch must be adjacent. Each entry
+holds a unique number, except that a few batches are just one empty entry, {}. At the end one more
+batch is acknowledged before the log is read, so an entry that is missing before that batch is lost,
+not just late.
 
 Finds: acknowledged entries that are lost, duplicated entries, torn batches, an order that
 contradicts real time, and nodes whose logs differ.
-Misses: stale reads, which are allowed here; which of the entries without content is which; and
+Misses: stale reads, which are allowed here; mix-ups among empty entries, which all look alike; and
 everything about the state machine.
 """
 
@@ -62,17 +63,17 @@ class LogOptions:
     """The options of the log workload: batch sizes, empty entries, and the frequency of reads."""
 
     batch_max: int = option(
-        3, "limit on the entries of a batch; all sizes are equally likely", least=1
+        3, "largest number of entries in a batch; sizes are drawn uniformly", least=1
     )
-    reads_percent: int = option(5, "percentage of reads, each of the whole log", most=100)
+    reads_percent: int = option(5, "percentage of calls that read the whole log", most=100)
     empty_percent: int = option(
-        5, "percentage of batches that are a single entry without content", most=100
+        5, "percentage of batches that consist of one empty entry", most=100
     )
 
 
 @dataclass(frozen=True, slots=True)
 class LogWorkload:
-    """The log workload.  Entries are numbered from 1, in the order in which they are sent."""
+    """The workload that appends raw entries to the Raft log; they hold 1, 2, 3 ... as sent."""
 
     options: LogOptions = LogOptions()
     name: str = "log"
@@ -108,7 +109,7 @@ class LogWorkload:
 
 @dataclass(frozen=True, slots=True)
 class LogCalls:
-    """Generates batches and reads without end; ``sent`` is the number of the latest entry."""
+    """Generates an endless mix of appends and log reads; ``sent`` is the last number appended."""
 
     options: LogOptions
     draws: Draws
@@ -131,9 +132,9 @@ class LogCalls:
 
 
 def _last(batch: Txn) -> int:
-    """Return the number of the last entry in ``batch``, 0 if it has no content."""
+    """Return the number that the last entry of ``batch`` holds, or 0 if that entry is empty."""
     step = batch.micro[-1]
-    assert isinstance(step, Append), "a batch only appends"
+    assert isinstance(step, Append), "a batch of log entries must contain only appends"
     return step.element if isinstance(step.element, int) else 0
 
 

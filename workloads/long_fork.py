@@ -1,13 +1,13 @@
-"""Groups of registers, each written only once, and snapshots of whole groups (Jepsen's long-fork).
+"""Groups of registers, each written only once, and reads of whole groups (Jepsen's long-fork).
 
-Writes to a group come in pairs, and between the pairs, transactions read all of its
-registers. Given any two snapshots, one must contain every write that the other contains. If not,
-two observers saw the same two writes in opposite orders (Sovran et al. 2011).
+Clients write two registers of a group at about the same time, and then take snapshots: transactions
+that read all its registers. Given any two snapshots, one must contain every write that the other
+contains. If not, two observers saw the same two writes in opposite orders (Sovran et al. 2011).
 
 Finds: what parallel snapshot isolation allows and snapshot isolation does not: state that forks and
 is joined again, for example while two leaders serve at a time.
 Misses: whatever happens to a register after its only write, and every anomaly that a single
-snapshot shows (see bank, append).
+snapshot shows (see the workloads bank and append).
 """
 
 from __future__ import annotations
@@ -25,22 +25,23 @@ from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 from hearsay.workloads.options import option
 
 _TURN: Final = 6
-"""The number of calls on a group from one pair of writes to the next."""
+"""The length of the cycle of calls on a group of registers: two writes, then four reads."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LongForkOptions(KeyOptions):
     """The options of long-fork; each key is a group of registers."""
 
-    keys_active: int = option(3, "groups in use at one time", least=1)
-    ops_per_key: int = option(30, "calls after which a group is replaced by a new one", least=1)
+    keys_active: int = option(3, "number of register groups in use at one time", least=1)
+    ops_per_key: int = option(30, "number of calls before a register group is replaced", least=1)
     registers: int = option(10, "number of registers in a group", least=2)
 
 
 def group_call(options: LongForkOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return the next call on a group: two writes, then four snapshots, repeatedly.
+    """Return the next call on the group of registers that ``key`` stands for.
 
-    Once every register has been written, all calls are snapshots.
+    The calls form a cycle: two writes, each to a new register, then four reads of the whole group.
+    Once every register has been written, all calls are reads.
     """
     del process, number
     turn, at = divmod(key.calls, _TURN)
@@ -59,7 +60,7 @@ def _snapshot(group: str, registers: int) -> Txn:
 
 
 def read_groups(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of final reads: every worker repeats the latest groups' snapshots."""
+    """Return the final reads: every worker reads the most recently read register groups again."""
     whole = [c for c in calls if isinstance(c, Txn) and len(c.micro) > 1]
     latest = {call.key: call for call in reversed(whole)}
     return EachWorker(Sequence(tuple(latest.values())[:keys_max]))

@@ -1,8 +1,8 @@
-"""Mini-transactions: each reads one or two registers, and writes only what it has read.
+"""Mini-transactions: each reads one or two registers, and may then overwrite them.
 
-A transaction reads every register before it writes it.  So the order of all writes is known, and
-every anomaly of isolation can show.  Such short transactions are aborted less often than long ones,
-so more of them can be judged (Huang et al. 2025, "MTC").
+A transaction reads every register before it writes it, so the order of all writes is known.  Such
+short transactions suffice to show the classic isolation anomalies.  They are aborted less often
+than long ones, so more of them can be judged (Huang et al. 2025, "MTC").
 
 Finds: lost updates, write skew, fractured and stale reads, and long forks.
 Misses: anomalies that need a transaction that writes without reading.
@@ -41,8 +41,8 @@ from hearsay.workloads.transactional import STORE, read_written
 class MiniOptions:
     """The options of mini-transactions."""
 
-    keys_active: int = option(5, "keys in use at one time", least=2, most=1000)
-    writes_per_key: int = option(40, "writes after which a key is replaced by a new one", least=1)
+    keys_active: int = option(5, "number of keys in use at one time", least=2, most=1000)
+    writes_per_key: int = option(40, "number of writes before a key is replaced", least=1)
     writes_percent: int = option(
         50, "chance in percent that a key is written after it is read", most=100
     )

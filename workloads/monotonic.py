@@ -1,12 +1,13 @@
 """Counters that only grow, read all the time: none may ever seem to shrink (Jepsen's monotonic).
 
 Reads outnumber increments.  Both return the value of the counter, and only one thing is demanded:
-if one answer follows another, in real time or within one process, it must not be smaller.
+if one answer follows another, in real time or within one process, it must not be smaller.  This is
+the least that clients may expect, even of reads by lease.
 
 Finds: stale reads and state that goes back: a node that serves what it had applied some time ago,
 or that lost what it had answered.
-Misses: increments that are lost before anybody read them, or executed twice (see counter).  This is
-the least that clients may expect, even of reads by lease.
+Misses: increments that are lost before anybody read them, or executed twice (see the workload
+counter).
 """
 
 from __future__ import annotations

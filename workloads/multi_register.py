@@ -1,7 +1,8 @@
 """Registers in small groups, read and written several at a time (Jepsen's multi-register).
 
-An operation is a transaction on one group.  It reads some of its registers and writes others, each
-value only once.  Groups are independent objects, each checked for linearizability by search.
+An operation is a transaction on one group.  It reads some of the group's registers and writes
+others.  No value is written twice to a register.  Groups are independent objects, each checked for
+linearizability by search.
 
 Finds: stale, torn and skewed reads, and transactions that take effect only in part:
 everything that strict serializability forbids within a group, real-time order included.
@@ -27,14 +28,16 @@ from hearsay.workloads.options import option
 class MultiRegisterOptions(KeyOptions):
     """The options of multi-register; each key is a group of registers."""
 
-    ops_per_key: int = option(60, "calls after which a group is replaced by a new one", least=1)
-    concurrency_per_key_max: int = option(4, "limit on calls in flight on one group", least=1)
+    ops_per_key: int = option(60, "number of calls before a register group is replaced", least=1)
+    concurrency_per_key_max: int = option(
+        4, "limit on calls in flight on one register group", least=1
+    )
     registers: int = option(3, "number of registers in a group", least=1, most=10)
     reads_percent: int = option(50, "percentage of transactions that only read", most=100)
 
 
 def _call(options: MultiRegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a read of the whole group, or random reads and writes of some of its registers."""
+    """Return a transaction on a group of registers: it reads all, or reads and writes some."""
     del process
     names = [_register(key.name, at) for at in range(options.registers)]
     kind, rest = number % 100, number // 100

@@ -18,7 +18,7 @@ from hearsay.workloads.options import Setting
 
 @dataclass(frozen=True, slots=True)
 class PeerTest:
-    """A test of another tool.
+    """One of the tests that Jepsen, Elle or Maelstrom offers, expressed as a workload of ours.
 
     Attributes:
         workload: The name of our workload that is the same test.
@@ -38,7 +38,7 @@ _ONE_COUNTER: Final[Mapping[str, Setting]] = {
     "ops-per-key": 1_000_000,
     "reads-percent": 0,
 }
-"""Maelstrom's nodes have a single counter, and only the reads at the end must be right."""
+"""The settings for Maelstrom's counter tests: one counter, which is read only at the end."""
 
 PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
     {
@@ -63,16 +63,19 @@ PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
 )
 """The tests of other tools, by their names there.
 
-If one of our workloads has the same name, the entry applies only to other tools' histories.
+Some names, such as "set", are also names of our workloads. The settings given here then apply only
+to histories that another tool wrote.
 """
 
 
 def meant_by(name: str, *, theirs: bool) -> PeerTest:
-    """Return the test that ``name`` means.
+    """Return the workload and settings that the test name ``name`` stands for.
 
     Args:
-        name: The name of a test, ours or another tool's; it need not exist.
-        theirs: True if another tool wrote the history, so that its names take precedence.
+        name: The name of our workload or of another tool's test. An unknown name is no error: it is
+            returned as the workload, without settings.
+        theirs: True if another tool wrote the history. A name that both use, such as "set", then
+            means that tool's test instead of our workload.
     """
     peer = PEERS.get(name)
     is_only_theirs = peer is not None and peer.workload != name

@@ -1,7 +1,8 @@
 """Independent queues: elements are put in and taken out, and the queues are drained at the end.
 
 Every element is put in only once.  Both kinds of calls change the queue, so both go through the
-log.  At the end the latest queues are emptied, which shows what was still in them.
+log.  Queues are replaced by new ones as the run goes on.  At the end the most recently used ones
+are emptied, which shows what was still in them.
 
 Finds: elements that are lost, duplicated, out of order, or were never put in.
 Misses: stale reads, since nothing is read without being taken.  A dequeue of unknown outcome may
@@ -36,7 +37,7 @@ from hearsay.workloads.options import option
 class QueueOptions(KeyOptions):
     """The options of queues.  All calls that are not dequeues are enqueues."""
 
-    ops_per_key: int = option(100, "calls after which a key is replaced by a new one", least=1)
+    ops_per_key: int = option(100, "number of calls before a key is replaced", least=1)
     dequeues_percent: int = option(40, "percentage of dequeues", most=100)
 
 

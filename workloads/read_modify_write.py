@@ -27,10 +27,15 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoopOptions(KeyOptions):
-    """The options of read-modify-write; only reads that begin a loop count as calls on a key."""
+    """The options of read-modify-write.
 
-    keys_active: int = option(2, "registers in use at one time", least=1)
-    ops_per_key: int = option(60, "loops after which a register is replaced by a new one", least=1)
+    The limits per key count only the reads, not the compare-and-sets that follow each read.
+    """
+
+    keys_active: int = option(2, "number of registers in use at one time", least=1)
+    ops_per_key: int = option(
+        60, "number of read-modify-write rounds before a register is replaced", least=1
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +43,7 @@ class Loops:
     """Generates read-modify-write loops: a read, then compare-and-sets until one succeeds.
 
     ``begin`` generates the reads. ``seen`` has a (process, key, value seen) triple for each loop
-    that needs a swap next. ``swaps`` counts the swaps so far; the n-th swap writes n.
+    whose next call is a compare-and-set. ``swaps`` counts those made so far; the n-th writes n.
     """
 
     begin: Generator

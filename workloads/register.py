@@ -1,14 +1,14 @@
 """Independent registers: reads, writes and compare-and-sets of values that never recur.
 
 Every value is written only once to its key.  Most compare-and-sets expect the value that the key
-was last seen to hold.  A third of them expect no value, which is wrong after the first write.  So
-some must fail, however fast the system is.  A compare-and-set that fails returns the value that it
+was last seen to hold.  The remaining third expect the key to be empty, so they must fail after its
+first write, however fast the system is.  A compare-and-set that fails returns the value that it
 found, so it reveals as much as a read.
 
 Finds: stale and dirty reads, lost and repeated writes, compare-and-sets that succeed twice, and
 answers that belong to another call.
-Misses: anomalies that need more than one key (see multi-register, append), and those that show only
-when a value recurs (see cas-register).
+Misses: anomalies that need more than one key (see the workloads multi-register and append), and
+those that show only when a value recurs (see cas-register).
 """
 
 from __future__ import annotations
@@ -27,15 +27,18 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegisterOptions(MixOptions):
-    """The options of registers; calls that neither read nor write are compare-and-sets."""
+    """The options of register workloads: the shares of reads, writes and compare-and-sets."""
 
     writes_percent: int = option(
-        50, "percentage of writes among calls that are not reads", most=100
+        50, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
     )
 
 
 def register_call(options: RegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a random read, write or compare-and-set. The n-th call on a key writes n, if any."""
+    """Return a random read, write or compare-and-set.
+
+    If the n-th call on a key writes a value, that value is n.
+    """
     del process
     kind = number % 100
     if kind < options.reads_percent:

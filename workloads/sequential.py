@@ -1,12 +1,12 @@
 """Registers that each worker writes one after the other, read in the opposite order.
 
-A worker writes the registers of its group in order, each after the write before it was
+Each worker takes a fresh group of registers and writes them in order, waiting for each write to be
 acknowledged. Other workers read the group in reverse order. Once a reader finds a register written,
 every register that it reads later must be written, too (Jepsen's test of sequential consistency
 between keys).
 
 Finds: writes of one client that others see in another order, or with a gap.
-Misses: the order between different clients (see causal-reverse, long-fork).
+Misses: the order between different clients (see the workloads causal-reverse and long-fork).
 """
 
 from __future__ import annotations
@@ -41,11 +41,15 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SequentialOptions:
-    """The length of the groups, and the frequency of reads."""
+    """The options of the sequential workload, which writes and reads groups of registers."""
 
     registers: int = option(5, "number of registers in a group", least=2, most=100)
-    reads_percent: int = option(50, "percentage of reads, each of a whole group", most=100)
-    final_groups_max: int = option(20, "groups of registers that are read at the end", least=1)
+    reads_percent: int = option(
+        50, "percentage of calls that read a whole register group", most=100
+    )
+    final_groups_max: int = option(
+        20, "number of register groups that are read at the end", least=1
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +62,11 @@ class Trail:
 
 @dataclass(frozen=True, slots=True)
 class Trails:
-    """Generates writes and reads without end; ``trails`` has each worker's unfinished group."""
+    """Generates endless calls: each worker fills a group of registers, or reads a recent group.
+
+    ``trails`` pairs each worker with its progress in the group that it is filling. ``groups``
+    counts the groups begun so far.
+    """
 
     options: SequentialOptions
     draws: Draws
@@ -83,7 +91,10 @@ class Trails:
         return Invoke(process, Write(_register(trail.group, trail.written), 1)), after
 
     def update(self, completion: Completion) -> Generator:
-        """Advance to the next register if the write was acknowledged; else abandon the group."""
+        """Move a worker on to the next register of its group once its write is acknowledged.
+
+        After the group's last register, or a write that is not ok, the worker starts a new group.
+        """
         if not isinstance(completion.call, Write):
             return self
         trails: list[tuple[int, Trail]] = []

@@ -1,4 +1,4 @@
-"""Lists that all processes read and append to: what a session may rely on (Terry et al. 1994).
+"""Appends and reads on shared lists, checked for the session guarantees (Terry et al. 1994).
 
 A session is a process.  Monotonic reads: the session sees again what it has seen.  Read your
 writes: it sees what it appended.  Monotonic writes, and writes follow reads: a new element of the
@@ -7,8 +7,8 @@ session comes after all elements that it had appended or seen before.
 Finds: which guarantee is broken when a client moves to a node that is behind
 (``clients=roaming`` and ``--reads local`` break the first two without any bug), or when a cluster
 loses or repeats what it had acknowledged.
-Misses: what a process cannot know, such as writes of others that it never saw (see list), and
-guarantees between keys (see causal).
+Misses: what a process cannot know, such as writes of others that it never saw (see the workload
+list), and guarantees between keys (see the workload causal).
 """
 
 from __future__ import annotations

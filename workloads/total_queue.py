@@ -26,7 +26,7 @@ from hearsay.workloads.queue import Drain, QueueOptions, queue_call
 
 
 class Duplicates(Enum):
-    """The rule for elements that come out more than once."""
+    """The rule for elements that are dequeued more than once."""
 
     FORBIDDEN = "forbidden"
     ALLOWED = "allowed"
@@ -36,13 +36,13 @@ class Duplicates(Enum):
 class TotalQueueOptions(QueueOptions):
     """The options of total-queue; one queue serves for the whole run and is drained at its end."""
 
-    keys_active: int = option(1, "queues in use at one time", least=1, most=10)
-    ops_per_key: int = option(
-        1_000_000, "calls after which a queue is replaced by a new one", least=1
-    )
+    keys_active: int = option(1, "number of queues in use at one time", least=1, most=10)
+    ops_per_key: int = option(1_000_000, "number of calls before a queue is replaced", least=1)
     concurrency_per_key_max: int = option(1000, "limit on calls in flight on one queue", least=1)
     dequeues_percent: int = option(50, "percentage of dequeues", most=100)
-    duplicates: Duplicates = option(Duplicates.FORBIDDEN, "permission to dequeue an element twice")
+    duplicates: Duplicates = option(
+        Duplicates.FORBIDDEN, "checker's rule for elements that are dequeued more than once"
+    )
 
     @property
     def converges(self) -> bool:

@@ -46,11 +46,11 @@ _LOW: Final = 2**32 - 1
 
 
 class Extent(Enum):
-    """The extent of a history: it contains either all writes to its objects, or only some."""
+    """The completeness of a history: it records all writes to its keys, or only some of them."""
 
     WHOLE = "whole"
     PARTIAL = "partial"
-    """Some writes are missing, so a read may see a value that no recorded operation wrote."""
+    """The history lacks some writes, so a read may see a value that no recorded call wrote."""
 
 
 MakeWrite: TypeAlias = Callable[[str, int], Micro]
@@ -61,23 +61,23 @@ MakeWrite: TypeAlias = Callable[[str, int], Micro]
 class TxnOptions:
     """The options of transactions."""
 
-    keys_active: int = option(5, "keys in use at one time", least=1, most=1000)
-    writes_per_key: int = option(40, "writes after which a key is replaced by a new one", least=1)
+    keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
+    writes_per_key: int = option(40, "number of writes before a key is replaced", least=1)
     key_distribution: KeyDistribution = option(
-        KeyDistribution.UNIFORM, "distribution of steps over the keys in use"
+        KeyDistribution.UNIFORM, "distribution of reads and writes over the keys in use"
     )
     micro_max: int = option(
-        4, "limit on the steps of a transaction; all sizes are equally likely", least=1
+        4, "largest number of steps in a transaction; sizes are drawn uniformly", least=1
     )
     reads_percent: int = option(50, "percentage of reads among the steps", most=100)
     refused_percent: int = option(
         0,
-        "percentage of transactions that must be refused and leave no trace (workload append only)",
+        "percentage of transactions that are made to abort (only in the workload append)",
         most=100,
     )
     final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
     history: Extent = option(
-        Extent.WHOLE, "extent of the history: if partial, reads may see writes that it lacks"
+        Extent.WHOLE, "completeness of the history: partial accepts reads of unrecorded writes"
     )
 
 
@@ -166,7 +166,7 @@ def txn_calls(options: TxnOptions, write: MakeWrite, draws: Draws) -> TxnCalls:
 
 
 def read_written(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of final reads: every worker reads the latest keys written."""
+    """Return the final reads: every worker reads the keys that were written most recently."""
     written = dict.fromkeys(
         step.key
         for call in reversed(tuple(calls))

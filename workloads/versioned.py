@@ -1,12 +1,12 @@
 """Registers with versions, where a put must name the current version (as in MIT's course 6.5840).
 
 A put names the version that its client knows, and takes effect only if that is still the current
-one.  A read returns the value and its version.  So of all clients that write for one version, one
-wins.
+one.  A read returns the value and its version.  So if several puts name the same version, only one
+may succeed.
 
-Finds: puts that are lost, two winners of one version, and stale reads.
-Misses: nothing that a single key can show.  If the answer to a put is lost, nobody knows whether it
-won, so lost answers can hide errors.
+Finds: puts that are lost, two successful puts for one version, and stale reads.
+Misses: anomalies between several keys.  Lost answers can also hide errors, because nobody knows
+whether such a put succeeded.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Watches: clients write events to a few logs, which others watch from a given revision (etcd).
 
 Each write is a transaction of one event or several, and its answer gives their revisions.  A watch
-returns the events that it has seen, and the next call continues after them.  Some watches start
-again at the latest known write.  A log may be a group of keys that one watch covers, or anything
-else that keeps events in an order.  For a client, writes and watches are both a ``Txn``: a write
-has a ``Send`` for each event, a watch has one ``Poll``, and revisions are their offsets.
+returns the events that it has seen, and the next call continues after them.  Some watches instead
+restart from the newest known write.  A log may be a group of keys that one watch covers, or
+anything else that keeps events in an order.  Writes and watches are both a ``Txn``: a write has a
+``Send`` for each event, and a watch has one ``Poll``.  Both use revisions as offsets.
 
 Finds: events that a watch passes over (missed-event), shows twice (duplicate-event), in the wrong
 order (misordered-events) or before they are written (future-event), events that nobody wrote
@@ -31,8 +31,14 @@ from hearsay.workloads.options import option
 class WatchOptions(MixOptions):
     """The options of the watch workload: how events are written and how logs are watched."""
 
-    events_max: int = option(2, "limit on the events of one write", least=1, most=9)
-    anew_percent: int = option(20, "percentage of watches that begin at the latest write", most=100)
+    events_max: int = option(
+        2, "largest number of events that one transaction writes", least=1, most=9
+    )
+    anew_percent: int = option(
+        20,
+        "percentage of watches that restart from the newest write instead of continuing",
+        most=100,
+    )
 
 
 def _call(options: WatchOptions, key: Key, process: ProcessId, number: int) -> Call:

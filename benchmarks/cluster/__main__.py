@@ -2,8 +2,8 @@
 
 Each system has three nodes on loopback and takes small writes in a closed loop: each writer sends
 its next write when the last is answered. All systems are up during the whole run and take turns in
-short rounds, so that other load on the machine affects them alike; a waiting system costs next to
-nothing. Each figure combines all rounds of one system at one load.
+short rounds, so that other load on the machine affects them alike; an idle system uses almost
+no CPU. Each figure combines all rounds of one system at one load.
 """
 
 from __future__ import annotations
@@ -152,7 +152,7 @@ def _cell(system: str, outstanding: int, rounds: Sequence[Round]) -> Cell:
 
 
 def _where(ours: HearsayCluster, outstanding: int, spent: dict[str, int]) -> WhereTimeGoes:
-    """Return the latency by stage and the CPU time per write of gossip-Raft's latest round."""
+    """Return where the time went in the writes just measured: latency by stage, CPU per write."""
     traces = {node: home / "trace.jsonl" for node, home in ours.directories.items()}
     leader = traces.pop(ours.leader)
     return WhereTimeGoes(
@@ -197,7 +197,8 @@ def _print(report: Report) -> None:
     console.print(f"{report.date}; {report.machine}")
     console.print(
         f"write + fdatasync of 128 bytes: p50 {report.fdatasync_p50_ms:.2f} ms,"
-        f" p99 {report.fdatasync_p99_ms:.2f} ms; {report.rounds} rounds for each cell, alternating"
+        f" p99 {report.fdatasync_p99_ms:.2f} ms; the systems take turns,"
+        f" {report.rounds} rounds per load"
     )
     for name, durability in report.durability.items():
         console.print(f"  {name}: {durability}", markup=False, highlight=False)
@@ -208,7 +209,7 @@ def _print(report: Report) -> None:
 
 
 def _cells_table(report: Report) -> Table:
-    table = Table(title="Durable writes, 3 nodes (ratios: ours to theirs)")
+    table = Table(title="Durable writes, 3 nodes (ratios: hearsay divided by the row's system)")
     table.add_column("outstanding", justify="right")
     table.add_column("system")
     for heading in ("writes/s", "p50 ms", "p99 ms", "throughput ours/theirs", "p50 ours/theirs"):
@@ -230,7 +231,7 @@ def _cells_table(report: Report) -> Table:
 
 
 def _where_table(report: Report) -> Table:
-    table = Table(title="Where the time goes in ours: p50 (p99) ms by stage; CPU ms a write")
+    table = Table(title="Time per write in hearsay, in ms: p50 (p99) by stage, and CPU time")
     table.add_column("stage")
     for where in report.where_time_goes:
         table.add_column(f"{where.outstanding} outstanding", justify="right")
@@ -250,7 +251,7 @@ def _parser() -> argparse.ArgumentParser:
         "--rounds", type=int, default=5, help="rounds for each system and load; default 5"
     )
     parser.add_argument(
-        "--seconds", type=float, default=2.0, help="longest time of a round; default 2"
+        "--seconds", type=float, default=2.0, help="limit on seconds per round of writes; default 2"
     )
     parser.add_argument("--writes", type=int, default=20_000, help="limit on writes per round")
     parser.add_argument(

@@ -29,7 +29,7 @@ def installed() -> str | None:
 
 class EtcdCluster:
     name = "etcd"
-    durability = "fdatasync of its log on every member before it counts or answers"
+    durability = "a write is acknowledged only after fdatasync on a majority of the members"
 
     def __init__(self, program: str, directory: Path) -> None:
         self._program = program

@@ -33,7 +33,7 @@ class WriteFailed(Exception):
 
 class HearsayCluster:
     name = "hearsay"
-    durability = "fdatasync on every node before it counts or answers"
+    durability = "a write is acknowledged only after fdatasync on a majority of the nodes"
 
     def __init__(self, directory: Path) -> None:
         self._ports = {NodeId(f"n{number}"): ReservedPort() for number in range(3)}

@@ -29,8 +29,8 @@ class PySyncObjCluster:
     """Three PySyncObj nodes; ``batch`` is their option appendEntriesUseBatch (default: on)."""
 
     durability = (
-        "NOT synced: its journal is written through mmap, which nothing syncs before it"
-        " answers (0.3: only at a clean end), so a power cut loses acknowledged writes"
+        "writes are acknowledged WITHOUT a sync, so a power cut can lose them (version 0.3"
+        " writes its journal through mmap, and syncs it only at a clean shutdown)"
     )
 
     def __init__(self, directory: Path, *, batch: bool) -> None:

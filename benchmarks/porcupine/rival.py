@@ -87,7 +87,7 @@ class Porcupine:
         self._answers = answers
 
     def check(self) -> Timed | str:
-        """Let Porcupine check the history again, and return its time and verdict.
+        """Let Porcupine check the loaded history, and return its time and verdict.
 
         If it runs out of memory or time, return a text that says so. Do not call this again then.
         """
@@ -117,8 +117,8 @@ def porcupine(program: Path, model: str, history: History, limit: float) -> Iter
             text=True,
             env={**os.environ, "GOMAXPROCS": "1", "GOMEMLIMIT": str(BYTES_MAX * 9 // 10)},
         ) as process:
-            assert process.stdin is not None, "it is a pipe"
-            assert process.stdout is not None, "it is a pipe"
+            assert process.stdin is not None, "Popen must have opened a pipe for stdin"
+            assert process.stdout is not None, "Popen must have opened a pipe for stdout"
             resource.prlimit(process.pid, resource.RLIMIT_AS, (BYTES_MAX, BYTES_MAX))
             process.stdout.readline()
             seconds = math.ceil(limit)

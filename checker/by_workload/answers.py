@@ -28,9 +28,9 @@ class Tally:
     left_out: Counter[str] = field(default_factory=Counter)
 
     def compare(self, count: int) -> None:
-        """Count a group of ``count`` answers as used, or as left out if it has only one.
+        """Record that the checker compared ``count`` answers with each other.
 
-        The answers of a group are checked against each other, so a single one proves nothing.
+        A single answer proves nothing, so it counts as left out instead of used.
         """
         if count == 1:
             self.left_out["answers with nothing to compare against"] += 1
@@ -40,8 +40,8 @@ class Tally:
     def observed(self, history: History) -> Observations:
         """Return the counts as ``Observations``.
 
-        If nothing was counted, the result lists the outcomes of the calls in ``history`` as
-        reasons.
+        If the checker neither used nor left out anything, ``left_out`` instead counts the calls in
+        ``history`` by outcome ("3 failed calls"), to show why there was nothing to check.
         """
         left_out = tuple((reason, count) for reason, count in self.left_out.items() if count)
         if not self.used and not left_out:
@@ -87,7 +87,7 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
                 if len(keys) == len(micro):
                     yield op, tuple(zip(keys, op.outcome.values, strict=True))
                 elif keys:
-                    tally.left_out["transactions that also write"] += 1
+                    tally.left_out["read-write transactions"] += 1
             case Read(key=key):
                 yield op, ((key, op.outcome.values[0]),)
             case _:
@@ -97,11 +97,12 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, Seen]]:
 def by_key_of(seen: Seen, tally: Tally) -> dict[str, Value] | None:
     """Turn the (key, value) pairs ``seen`` into a dict; ``None`` if one key has two values.
 
-    In that case, the snapshot is counted in ``tally`` as left out.
+    ``seen`` is what one transaction read. If the result is ``None``, ``tally`` counts that
+    transaction as left out.
     """
     answers: dict[str, Value] = {}
     for key, value in seen:
         if not same(answers.setdefault(key, value), value):
-            tally.left_out["snapshots with two answers for one key"] += 1
+            tally.left_out["transactions that read two values from one key"] += 1
             return None
     return answers

@@ -46,7 +46,7 @@ class BankChecker:
         for part in history.by_key().values():
             reads = list(snapshots(part, tally))
             seen = [(op, read) for op, read in reads if isinstance(op.call, Txn)]
-            tally.left_out["reads that name no accounts"] += len(reads) - len(seen)
+            tally.left_out["plain reads outside a transaction"] += len(reads) - len(seen)
             known = _accounts(part, seen)
             accounts += len(known)
             whole = [(op, read) for op, read in seen if known <= {key for key, _ in read}]
@@ -100,7 +100,7 @@ def _incomplete(pairs: Seen) -> tuple[str, str] | None:
         return "missing-balance", f"no balance of {', '.join(map(describe_key, missing))}"
     often = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
     if often:
-        return "duplicated-balance", f"more than one balance of {describe_key(often[0])}"
+        return "duplicated-balance", f"more than one balance for account {describe_key(often[0])}"
     return None
 
 
@@ -120,7 +120,7 @@ def _number(amount: Fraction | int) -> str:
 
 
 def _lines(read: Mapping[str, Value], before: Mapping[str, Value] | None = None) -> Iterator[str]:
-    """Yield lines that show the snapshot ``read`` and compare it with ``before``, if given."""
+    """Yield lines that show the balances in ``read``, and any changes from an earlier snapshot."""
     yield "snapshot: " + _in_words(read)
     if before is not None:
         yield "last correct snapshot: " + _in_words(before)

@@ -3,8 +3,8 @@
 The causal order is the transitive closure of the order of each process and of the write-read
 dependencies. If every value is written only once to its key, a history is causally consistent
 exactly if this order has no cycle, every value read was written, and no read is stale. A read is
-stale if its causal past has a write to its key, yet it returns no value, or a value that causally
-precedes that write.
+stale if a write W to its key causally precedes it, yet it returns no value, or the value of a write
+that causally precedes W.
 """
 
 from __future__ import annotations
@@ -93,9 +93,9 @@ class _Order:
     numbers: dict[tuple[int, int], int] = field(default_factory=dict)
 
     def take(self, op: Op) -> Op | None:
-        """Add ``op`` if it is an answered read, or a write that did not fail.
+        """Add ``op`` to the causal order if it is an answered read, or a write that did not fail.
 
-        Return ``op`` if its value was already written to the same key, otherwise ``None``.
+        Return ``op`` if it is a second write of the same value to the same key, else ``None``.
         """
         match op.call:
             case Read() if isinstance(op.outcome, Ok):
@@ -186,9 +186,9 @@ class _Order:
         )
 
     def overwritten(self, past: Int64s, initial: int | None) -> Iterator[Anomaly]:
-        """Yield an anomaly for each read of a value that was overwritten in its causal past.
+        """Yield an anomaly for each read that missed a write that causally precedes it.
 
-        The writes of the process ``initial`` precede all others.
+        ``initial`` is the process that wrote the initial values, if any; its writes come first.
         """
         for number, op in enumerate(self.ops):
             if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
@@ -212,7 +212,7 @@ class _Order:
                     break
 
     def _overwritten(self, op: Op, other: int, seen: int) -> Anomaly:
-        assert isinstance(op.outcome, Ok), "only answers are judged"
+        assert isinstance(op.outcome, Ok), "only an answered read can be stale"
         shown = describe_value(op.outcome.values[0])
         evidence = [*([] if seen == _NOBODY else [self.ops[seen]]), self.ops[other], op]
         return anomaly(
@@ -220,7 +220,7 @@ class _Order:
             _SOURCE,
             evidence,
             f"process {op.process} read {shown} from {describe_key(op.call.key)}, although "
-            f"it already depended on the write of process {self.ops[other].process}"
-            + ("" if seen == _NOBODY else ", which had overwritten that value"),
+            f"a write to that key by process {self.ops[other].process} causally precedes the read"
+            + ("" if seen == _NOBODY else f" and had overwritten {shown}"),
             map(describe_op, evidence),
         )

@@ -23,8 +23,8 @@ _BITS_MAX: Final = 2**20
 class CounterChecker:
     """Check that every value returned by a counter is a possible sum of its changes.
 
-    The sum must include all changes that ended before the answered call began. It may include
-    changes that were concurrent with the call or have an unknown outcome. In a Hearsay run, only
+    The value that a call returns must include all changes that ended before the call began. It may
+    include *open* changes: concurrent ones, and those of unknown outcome. In a Hearsay run, only
     the last of each counter's final reads is checked, because earlier reads may be stale.
 
     Passing is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
@@ -56,7 +56,10 @@ class CounterChecker:
 
 
 def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
-    """Return the answers to check: the last final read in a Hearsay run, otherwise all of them."""
+    """Return the answers of one counter that are to be checked.
+
+    In a Hearsay run, that is only the last final read. In an imported history, it is every answer.
+    """
     answers = list(_answers(part))
     tally.left_out["reads of several counters at once"] += sum(
         isinstance(op.call, Txn) and isinstance(op.outcome, Ok) for op in part.ops
@@ -65,13 +68,13 @@ def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
         return answers
     reads = [answer for answer in answers if isinstance(answer.op.call, Read)]
     last = [answer for answer in reads[-1:] if answer.op.invoked >= part.last_reads_from]
-    tally.left_out["answers before the final reads, which may be stale"] += len(answers) - len(last)
+    tally.left_out["possibly stale answers from before the final reads"] += len(answers) - len(last)
     return last
 
 
 @dataclass(slots=True)
 class _Answer:
-    """A counter ``value`` that ``op`` returned, with the changes that can explain it.
+    """A counter ``value`` that ``op`` returned, with the increments that it may include.
 
     ``certain`` is the sum of the changes that the value must include. ``open`` lists the changes
     that it may or may not include.
@@ -83,7 +86,7 @@ class _Answer:
     open: list[int] = field(default_factory=list)
 
     def is_possible(self, initial: int, sums_max: int) -> bool | None:
-        """Return whether ``value`` is a possible sum, or ``None`` if the search gives up."""
+        """Return whether the increments can add up to ``self.value``; ``None`` if too hard."""
         if type(self.value) is not int:
             return False
         # Start with all negative changes included: leaving one out then adds its absolute value,
@@ -119,8 +122,8 @@ def _is_sum_of_some(rest: int, sizes: list[int], sums_max: int) -> bool | None:
 def _binary_parts(count: int) -> Iterator[int]:
     """Split ``count`` into powers of two and a remainder: 10 yields 1, 2, 4, 3.
 
-    Every number up to ``count`` is the sum of some of these parts, so ``count`` equal changes cost
-    only O(log count) steps.
+    Every number up to ``count`` is the sum of a subset of these parts. So a subset-sum search can
+    handle n equal increments in O(log n) steps.
     """
     part = 1
     while count > 0:
@@ -132,7 +135,7 @@ def _binary_parts(count: int) -> Iterator[int]:
 def _answers(part: History) -> Iterator[_Answer]:
     """Yield an ``_Answer`` for each counter value that a read or an increment returned.
 
-    An operation that ends exactly when another begins counts as concurrent with it.
+    A value need not include an increment that ended at the very moment at which the call began.
     """
     moments: list[tuple[int, int, Op]] = []
     for op in part.ops:
@@ -161,7 +164,7 @@ def _answers(part: History) -> Iterator[_Answer]:
 
 
 def _told(op: Op) -> Value:
-    """Return the counter value that ``op`` returned (0 for a read of nil), or ``None`` if none."""
+    """Return the counter value in the answer of ``op``, if any. A read of nil counts as 0."""
     if not isinstance(op.call, Read | Increment) or not isinstance(op.outcome, Ok):
         return None
     if not op.outcome.values:
@@ -176,7 +179,7 @@ def _impossible(key: str, answer: _Answer, initial: int) -> Anomaly:
     within = type(answer.value) is int and least <= answer.value <= most
     changes = ", ".join(map(str, answer.open[:10])) + (" ..." if len(answer.open) > 10 else "")
     bounds = f"{least} to {most}" if least < most else str(least)
-    expected = f"{initial + answer.certain} plus some of {changes}" if within else bounds
+    expected = f"{initial + answer.certain} plus a subset of {changes}" if within else bounds
     return anomaly(
         "impossible-sum" if within else "counter-out-of-bounds",
         "Jepsen, counter",

@@ -15,7 +15,7 @@ from hearsay.histories.values import same
 
 @dataclass(frozen=True, slots=True)
 class EchoChecker:
-    """Check that each transaction of one write and one read gets back the value that it wrote."""
+    """Check that each transaction that writes a value and then reads gets that value back."""
 
     name: str = "echo"
 

@@ -1,8 +1,9 @@
 """Check that only one of several inserts that require an empty key succeeds (Adya's G2).
 
-Jepsen's test of this anomaly judges the inserts only. This checker judges all transactions, as far
-as their reads show what was inserted. Each key of the test is stored as several lists, called its
-*cells*. An inserting transaction reads all cells of a key, then appends to one of them.
+Jepsen's test of this anomaly judges the inserts only. This checker also checks that all
+transactions are serializable, including those that only read. Each key of the test is stored as
+several lists, called its *cells*. An inserting transaction reads all cells of a key, then appends
+to one of them.
 """
 
 from __future__ import annotations
@@ -25,10 +26,10 @@ _SERIALIZABLE: Final = TransactionChecker("append", models=("serializable",))
 
 @dataclass(slots=True)
 class _Key:
-    """The results of the transactions that read the same cells.
+    """The results of the transactions that competed to insert into one key.
 
-    ``winners`` are the transactions that found the cells empty and inserted. ``losers`` counts the
-    transactions that found a cell occupied, plus the inserts that failed.
+    ``winners`` are the transactions that found the key empty and inserted. ``losers`` counts the
+    transactions that found it occupied, or whose insert failed.
     """
 
     winners: list[Op] = field(default_factory=list)
@@ -37,7 +38,7 @@ class _Key:
 
 @dataclass(frozen=True, slots=True)
 class InsertChecker:
-    """Check that at most one transaction found a key's cells empty and inserted into them.
+    """Check that, for each key, at most one transaction found it empty and inserted into it.
 
     A transaction counts as an insert if it does more than read.  The whole history, including
     read-only transactions, must also be serializable.  Strict serializability is not required, so
@@ -84,5 +85,6 @@ class InsertChecker:
         if isinstance(others, Inconclusive) and losers and not found_by_many:
             return others
         return concluded(
-            found_by_many, Observations(used=losers, what="inserts that came too late")
+            found_by_many,
+            Observations(used=losers, what="transactions that lost the race for a key"),
         )

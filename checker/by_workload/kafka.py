@@ -84,7 +84,7 @@ class KafkaChecker:
 
 
 def _take(op: Op, logs: dict[str, _Log]) -> None:
-    """Record each send and poll of the transaction ``op`` in the entry of ``logs`` for its key."""
+    """Record each send and poll of the transaction ``op`` in ``logs``, which is indexed by key."""
     assert isinstance(op.call, Txn)
     answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
     acts: dict[str, _Act] = {}
@@ -187,7 +187,7 @@ class _Log:
         for before, after in pairwise(order):
             sender = self._sender(after)
             if sender is not None:
-                what = f"sent {self._value(after)} behind {self._value(before)}"
+                what = f"sent {self._value(after)} to a later offset than {self._value(before)}"
                 yield from self._flow("ww", self._sender(before), sender, what)
 
     def _sender(self, name: Hashable) -> Op | None:
@@ -200,12 +200,13 @@ class _Log:
     ) -> Iterator[Flow]:
         if earlier is not None and earlier is not later:
             why = (
-                f"process {later.process} {what} in {self._name}, sent by process {earlier.process}"
+                f"in {self._name}, process {later.process} {what},"
+                f" which process {earlier.process} had sent"
             )
             yield Flow(earlier, later, kind, self.key, why)
 
     def _conflicts(self) -> Iterator[Anomaly]:
-        """Report offsets that hold several messages, and messages with more offsets than sends."""
+        """Report offsets with several messages, and messages that appear more often than sent."""
         for offset, names in sorted(self.at.items()):
             if len(names) > 1:
                 values = " and ".join(self._value(name) for name in names)
@@ -229,7 +230,7 @@ class _Log:
                     text = f"{value} before anybody sent it"
                     yield self._anomaly("G1c-realtime", (message.polled, sender), text)
             elif message.refused is not None:
-                text = f"{value}, although process {message.refused.process} failed to send it"
+                text = f"{value}, although its send by process {message.refused.process} had failed"
                 yield self._anomaly("G1a", (message.refused, message.polled), text)
             else:
                 text = f"{value}, but nobody sent it"
@@ -279,7 +280,7 @@ class _Log:
             last[process] = offset, act.op
 
     def _polls(self, act: _Act, known: list[int], last: dict[ProcessId, Op]) -> Iterator[Anomaly]:
-        """Report polls in ``act`` that go backwards, skip messages, or see its own sends.
+        """Report if a transaction polls backwards, skips messages, or polls what it sent itself.
 
         ``known`` has all offsets known to hold a message, sorted.  ``last`` has the previous poll
         of each process, and is updated.
@@ -292,15 +293,15 @@ class _Log:
                 expected = None
                 continue
             if expected is not None:
-                whose = f"process {process}, which was at offset {expected} of {self._name}"
+                whose = f"process {process} had reached offset {expected} of {self._name}"
                 passed = known[bisect_left(known, expected) : bisect_left(known, offset)]
                 if offset < expected:
-                    text = f"{whose}, went back and polled offset {offset}"
+                    text = f"{whose}, but then went back and polled offset {offset}"
                     yield self._anomaly(f"{prefix}nonmonotonic-poll", ops, text)
                 elif passed:
                     skipped = [op for place in passed[:3] for op in self.at[place].values()]
                     missed = ", ".join(self._value(next(iter(self.at[p]))) for p in passed[:3])
-                    text = f"{whose}, polled offset {offset} next and skipped {missed}"
+                    text = f"{whose}, but then jumped to offset {offset} and skipped {missed}"
                     yield self._anomaly(f"{prefix}poll-skip", (*ops, *skipped), text)
             expected, prefix, ops = offset + 1, "int-", (act.op, act.op)
         if act.polls:

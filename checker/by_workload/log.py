@@ -1,9 +1,9 @@
 """Check a log that only grows at its end: all reads show parts of one sequence.
 
-That sequence respects real time. Each operation appends a batch of entries. A read returns the
-number of discarded entries, followed by the remaining entries. A read may be stale, but must agree
-with all other reads where they overlap. Entries are told apart by their content; entries without
-content (None) can only be counted.
+That sequence respects real time. Each operation appends a batch of entries. The system may
+compact the oldest entries away, so a read returns the position of its first entry, followed by the
+entries. A read may be stale, but must agree with all other reads where they overlap. Entries are
+told apart by their content; empty entries (None) can only be counted.
 """
 
 from __future__ import annotations
@@ -32,11 +32,10 @@ class LogChecker:
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
     An entry that was acknowledged before another was sent must come first in the log. It is lost if
-    it is missing while the later entry is present. If neither an acknowledged entry nor any later
-    one was seen, the verdict is inconclusive, because the log was not read to its end.
+    it is missing while the later entry is present. If the later entries were never read either, the
+    verdict is inconclusive, because the log was not read to its end.
 
-    Logs whose entries are sent and polled with offsets go to ``KafkaChecker``, which then also
-    checks that every transaction is atomic.
+    A history of Kafka-style sends and polls is passed on to ``KafkaChecker(atomic=True)``.
 
     Cost: O(n log n) in calls, and O(1) for each entry of each read.
     """
@@ -100,16 +99,16 @@ class _Log:
                 if isinstance(value, tuple) and value and isinstance(value[0], int):
                     self.reads.append((op, value[0], value[1:]))
                 else:
-                    tally.left_out["reads that do not say where their entries begin"] += 1
+                    tally.left_out["reads without a start position"] += 1
             case Read():
                 pass
             case _:
-                tally.left_out["calls that do not belong to a log"] += 1
+                tally.left_out["calls other than appends and reads"] += 1
 
     def wrong_reads(self) -> Iterator[Anomaly]:
-        """Report reads that contradict others, or show duplicated or never appended entries.
+        """Report reads that contradict each other, or show an entry twice, or one nobody appended.
 
-        This also fills ``at``, ``places`` and ``empty``.
+        This also records the position of each entry, which the other checks need.
         """
         attempted = Counter(name for _, batch in self.appends for name in batch)
         first_sent = {name: op for op, batch in reversed(self.appends) for name in batch}
@@ -124,7 +123,7 @@ class _Log:
                 if name == EMPTY:
                     self.empty.add(place)
                     if by is op and len(self.empty) > attempted[EMPTY]:
-                        what = "more entries without content than were sent"
+                        what = "more empty (nil) entries than clients appended"
                         text = f"{describe_key(self.key)} has {what}"
                         yield self._anomaly("unexpected-entry", (op,), text)
                     continue
@@ -136,8 +135,9 @@ class _Log:
                     yield self._anomaly("duplicated-entry", (op,), text)
                     break
                 if by is op and name not in attempted:
-                    text = f"{describe_value(value)} is in {describe_key(self.key)}, but nobody"
-                    yield self._anomaly("unexpected-entry", (op,), f"{text} appended it")
+                    found = f"{describe_value(value)} is in {describe_key(self.key)}"
+                    text = f"{found}, but nobody appended it"
+                    yield self._anomaly("unexpected-entry", (op,), text)
                 elif name in first_sent and op.completed < first_sent[name].invoked:
                     text = f"{describe_value(value)} was read before it was appended"
                     yield self._anomaly("unexpected-entry", (op, first_sent[name]), text)
@@ -155,7 +155,7 @@ class _Log:
                 del named[0]
             if begins == [begins[0]] * len(named):
                 continue
-            text = f"{describe_key(self.key)} has a batch of {len(batch)} entries in several pieces"
+            text = f"a batch of {len(batch)} entries is not contiguous in {describe_key(self.key)}"
             yield self._anomaly("torn-batch", (op,), text)
 
     @property
@@ -197,7 +197,9 @@ class _Log:
             if not seen:
                 continue
             if last is not None and last[0] > min(seen):
-                text = "an entry precedes another one that was acknowledged before it was sent"
+                text = (
+                    "one entry was sent after another was acknowledged, yet comes first in the log"
+                )
                 found.append(self._anomaly("out-of-order", (last[1], op), text))
             if max(seen) < end:
                 # The log was read without a gap up to this later batch: what is missing is lost.
@@ -208,7 +210,11 @@ class _Log:
         return found, len(missing) + len(unseen)
 
     def lost_empty(self) -> Iterator[Anomaly]:
-        """Report a loss if reads show fewer entries without content than the log must have."""
+        """Report a loss if reads show too few empty (nil) entries.
+
+        Empty entries cannot be told apart, only counted. All that were acknowledged before a
+        visible batch was sent must be visible too.
+        """
         end = self._end
         read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]
         due = [
@@ -218,7 +224,7 @@ class _Log:
             for _ in range(batch.count(EMPTY))
         ]
         if len(due) > len(self.empty):
-            text = f"{describe_key(self.key)} lacks an acknowledged entry without content"
+            text = f"an acknowledged empty (nil) entry is missing from {describe_key(self.key)}"
             yield self._anomaly("lost-entry", (*due, read[-1]), text)
 
     def _lost(self, op: Op, later: Op) -> Anomaly:

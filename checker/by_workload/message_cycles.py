@@ -62,7 +62,7 @@ def _groups(flows: Sequence[Flow]) -> Iterable[Sequence[Flow]]:
 
 
 def _cycle(flows: Sequence[Flow]) -> Sequence[Flow]:
-    """Return a shortest cycle through the first flow.  All flows must be strongly connected."""
+    """Return a shortest cycle through the edge ``flows[0]`` of a strongly connected graph."""
     leaving: dict[int, list[Flow]] = {}
     for flow in flows:
         leaving.setdefault(flow.earlier.index, []).append(flow)

@@ -68,7 +68,7 @@ def _seen(
     by_key: dict[str, list[tuple[Op, _Number]]] = {}
     for op, answers in sorted(seen, key=lambda each: each[0].index):
         kept = {key: value for key, value in answers.items() if key not in counted_down}
-        tally.left_out["answers of counters that were also decremented"] += len(answers) - len(kept)
+        tally.left_out["answers from counters that can decrease"] += len(answers) - len(kept)
         numbers = _numbers(kept)
         if len(numbers) > 1:
             together.append((op, numbers))
@@ -103,7 +103,7 @@ def _shrinking(key: str, seen: list[tuple[Op, _Number]]) -> Iterator[Anomaly]:
         for before in (own, highest):
             if before is not None and before[1] > (0 if value == _NIL else value):
                 text = (
-                    f"{describe_key(key)} was {describe_value(before[1])}, but later only "
+                    f"{describe_key(key)} was {describe_value(before[1])}, but later went back to "
                     f"{describe_value(None if value == _NIL else value)}"
                 )
                 details = (describe_op(before[0]), describe_op(op))
@@ -116,8 +116,8 @@ def _shrinking(key: str, seen: list[tuple[Op, _Number]]) -> Iterator[Anomaly]:
 def _cycle(together: Sequence[tuple[Op, dict[str, _Number]]]) -> list[Op]:
     """Return a cycle of reads, each with a smaller value of some key than the next; [] if none.
 
-    The graph has an edge from a read to the reads that saw the next larger number of a key.  These
-    edges go through an auxiliary node for each number, which keeps the graph linear in size.
+    For each key, the graph links the reads of one value to the reads of the next larger value.
+    These edges go through an auxiliary node per value, which keeps the graph linear in size.
     """
     before: list[list[int]] = [[] for _ in together]
     after: list[list[int]] = [[] for _ in together]

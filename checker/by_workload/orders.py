@@ -36,7 +36,7 @@ class LongForkChecker:
             if (seen := by_key_of(pairs, tally)) is None:
                 continue
             if len(seen) < 2:
-                tally.left_out["snapshots of fewer than two keys"] += 1
+                tally.left_out["reads of fewer than two keys"] += 1
                 continue
             present = {key: value for key, value in seen.items() if value is not None}
             groups.setdefault(frozenset(seen), []).append((present, op))
@@ -56,9 +56,9 @@ class LongForkChecker:
 
 
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
-    """Return a long-fork anomaly if two snapshots each saw a write that the other missed.
+    """Return a long-fork anomaly if two multi-key reads each saw a write that the other missed.
 
-    It is enough to sort the snapshots by size and check that each contains the previous one.
+    It is enough to sort them by the number of writes seen, and to compare neighbours.
     """
     for (fewer, one), (more, other) in pairwise(sorted(group, key=lambda each: len(each[0]))):
         if fewer.keys() <= more.keys():
@@ -101,7 +101,7 @@ class SequentialChecker:
         tally = Tally("snapshots")
         for op, pairs in snapshots(history, tally):
             if len(pairs) < 2:
-                tally.left_out["snapshots of fewer than two keys"] += 1
+                tally.left_out["reads of fewer than two keys"] += 1
                 continue
             tally.used += observes(op.call, op.outcome)
             present: str | None = None
@@ -110,8 +110,8 @@ class SequentialChecker:
                     present = key if present is None else present
                 elif present is not None:
                     text = (
-                        f"{describe_key(present)} was there, but {describe_key(key)}, which had "
-                        f"been written earlier and was read later, was not"
+                        f"a transaction found {describe_key(present)} but then missed "
+                        f"{describe_key(key)}, which had been written earlier"
                     )
                     kind, details = "missing-predecessor", (describe_op(op),)
                     found.append(anomaly(kind, "Jepsen, sequential", (op,), text, details))
@@ -167,7 +167,7 @@ class _Writes:
         """Return a write that ended before ``latest`` began, but that a read missed, if any.
 
         ``asked`` has the keys that the read asked for, and ``seen`` the (key, value) pairs that it
-        returned. ``latest`` is the last-invoked write among those it saw. Unless
+        returned. Of the writes that the read saw, ``latest`` began last. Unless
         ``asked.all_values`` is true, a write counts as missed only if the read saw no value at all
         for its key.
         """
@@ -202,7 +202,7 @@ def _written(call: Call) -> list[_Name]:
 
 
 def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], KeysRead]]:
-    """Yield each answered read, the keys and values that it saw, and what it asked for."""
+    """Yield (read, the (key, value) pairs that it saw, the keys it asked for) for each ok read."""
     for op, pairs in snapshots(history, tally):
         keys = tuple(key for key, _ in pairs)
         if isinstance(op.call, Txn):
@@ -214,7 +214,7 @@ def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], Ke
             names = [(key, identity(each)) for each in value or ()]
             yield op, names, KeysRead(keys, all_values=True)
         else:
-            tally.left_out["reads of a single value"] += 1
+            tally.left_out["reads that returned one value instead of a collection"] += 1
 
 
 def _reversed(op: Op, missed: Op, latest: Op) -> Anomaly:
@@ -223,6 +223,6 @@ def _reversed(op: Op, missed: Op, latest: Op) -> Anomaly:
         "Jepsen, causal-reverse",
         (op, missed, latest),
         f"process {op.process} saw the write of process {latest.process} but not that of process "
-        f"{missed.process}, which had ended before the other one began",
+        f"{missed.process}, although the missed write had ended before the seen one began",
         map(describe_op, (missed, latest, op)),
     )

@@ -27,13 +27,14 @@ _BROKEN = {
     ),
     "read-your-writes-violation": "appended to {key}, but then read it without that element",
     "monotonic-writes-violation": (
-        "appended to {key} twice, but the second element does not follow the first"
+        "appended to {key} twice, but a read shows the second element without the first before it"
     ),
     "writes-follow-reads-violation": (
-        "read {key} and then appended to it, but that element does not follow what it had read"
+        "read {key} and then appended to it, but a read shows the new element without all the "
+        "previously read ones before it"
     ),
     "unexpected-element": "read an element of {key} that nobody had appended",
-    "duplicated-element": "read {key} with one of its elements twice",
+    "duplicated-element": "read {key} and found the same element twice",
 }
 
 
@@ -188,7 +189,7 @@ def _not_appended_once(
 def _distinct(
     reads: Sequence[tuple[Op, tuple[Hashable, ...]]],
 ) -> Iterator[tuple[Op, tuple[Hashable, ...]]]:
-    """Yield the longest read and every read that is not a prefix of it; prefixes add nothing."""
+    """Yield the reads worth checking: the longest one, and those that are not a prefix of it."""
     if not reads:
         return
     longest = max(reads, key=lambda read: len(read[1]))

@@ -50,7 +50,7 @@ class SetChecker:
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
         found: list[Anomaly] = []
-        tally = Tally("elements in last reads")
+        tally = Tally("elements in the last read of a set")
         recovered = 0
         for key, part in history.by_key().items():
             elements = _added(part, tally)
@@ -60,7 +60,7 @@ class SetChecker:
                 if op.invoked >= history.last_reads_from and _members(op) is not None
             ]
             if not reads:
-                tally.left_out["elements of sets that were not read at the end"] += len(elements)
+                tally.left_out["elements whose set had no final read"] += len(elements)
                 continue
             last = max(reads, key=lambda op: op.completed)
             members = {identity(value): value for value in _members(last) or ()}
@@ -74,7 +74,7 @@ class SetChecker:
                 if not element.certain or name in members or element.is_removed:
                     continue
                 if element.known_at >= last.invoked:
-                    tally.left_out["elements without a later read"] += 1
+                    tally.left_out["elements added after the last read began"] += 1
                 else:
                     text = (
                         f"{describe_value(element.value)} was added to {describe_key(key)}, but "
@@ -83,7 +83,7 @@ class SetChecker:
                     found.append(
                         anomaly("lost-element", "Jepsen, set", (*element.adds, last), text)
                     )
-        note = f"{recovered:,} recovered from additions of unknown outcome"
+        note = f"{recovered:,} found whose addition had an unknown outcome"
         return concluded(found, tally.observed(history), note)
 
 
@@ -123,9 +123,9 @@ class SetFullChecker:
                 if state == "lost" and not self.linearizable and _may_lag(element, history):
                     state = "stale"
                 tally.used += state in {"stable", "stale"}
-                tally.left_out["elements without a later read"] += state == "never read"
+                tally.left_out["elements added after the last read began"] += state == "never read"
                 if state == "lost" and _last_missed(element).invoked < history.last_reads_from:
-                    unknown = "elements that were missing before the final reads"
+                    unknown = "elements missed only by early, possibly stale reads"
                     tally.left_out[unknown] += not self.linearizable
                     stale.append(_stale(key, element))
                 elif state == "lost":
@@ -139,7 +139,7 @@ class SetFullChecker:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
                 f"the final reads disagree on {counted(len(disputed), 'element')}: {disputed[0]};"
-                " if nodes need more time to agree, make System.unsettled report that",
+                " if nodes need more time to agree, make System.unsettled delay the final reads",
             )
         return concluded(wrong, tally.observed(history), counted(len(stale), "stale element"))
 
@@ -166,7 +166,7 @@ def _added(part: History, tally: Tally) -> dict[Hashable, _Element]:
         if isinstance(op.call, Remove):
             removed[identity(op.call.element)] = None
         if isinstance(op.call, Contains) and isinstance(op.outcome, Ok):
-            tally.left_out["answers about single elements"] += 1
+            tally.left_out["membership tests"] += 1
         if not isinstance(op.call, Add):
             continue
         element = elements.setdefault(identity(op.call.element), _Element(op.call.element))
@@ -218,15 +218,15 @@ def _state(element: _Element) -> Literal["stable", "stale", "lost", "never read"
 
 
 def _is_back(element: _Element) -> bool:
-    """Return whether the element was seen during or after the last read that lacks it."""
+    """Return whether the last read to miss the element overlaps or precedes one that saw it."""
     return element.last_seen is not None and not precedes(element.last_seen, _last_missed(element))
 
 
 def _may_lag(element: _Element, history: History) -> bool:
-    """Return whether a lagging node could explain why the element is missing.
+    """Return whether replication lag could explain why the last read missed the element.
 
-    That needs two things: the last read that saw the element is a final read, and the last read
-    that missed it may have gone to a different node.
+    If one final read saw the element and a later one missed it, the second node may just be behind.
+    That is no excuse if both reads are known to have gone to the same node.
     """
     seen = element.last_seen
     if seen is None or not 0 < history.last_reads_from <= seen.invoked:
@@ -253,7 +253,7 @@ def _lost(key: str, element: _Element) -> Anomaly:
 
 def _stale(key: str, element: _Element) -> Anomaly:
     latest, seen = _last_missed(element), element.last_seen
-    end = "and no final read covered that set"
+    end = "and that set had no final read"
     if seen is not None and _is_back(element):
         end = f"although it is there again at {clock_for((latest, seen))(seen.completed)}"
     headline = (
@@ -272,7 +272,7 @@ def _dispute(key: str, element: _Element, read: Op) -> str:
 def _missing(
     kind: str, key: str, element: _Element, read: Op, end: str, *, headline: str
 ) -> Anomaly:
-    assert element.known_by is not None, "only a known element can be missed"
+    assert element.known_by is not None, "a missed element must have been added or read before"
     clock = clock_for((element.known_by, read))
     how = "added" if isinstance(element.known_by.call, Add) else "read"
     return anomaly(

@@ -1,7 +1,8 @@
 """Check that what goes into a queue comes out once, in any order (Jepsen's total-queue).
 
-The history must drain the queue at its end, or elements still in it count as lost.  Nothing counts
-as lost in a Hearsay run that ended before its queues were drained.
+An acknowledged element that never came out counts as lost, so the history must drain the queue at
+its end.  The exception is a Hearsay run that was cut short before draining: it is not checked for
+losses.
 """
 
 from __future__ import annotations
@@ -62,10 +63,10 @@ class TotalQueueChecker:
             elements, open_takes, was_asked = _elements(part, tally)
             missing = sum(element.missing for element in elements.values())
             if history.last_reads_from == FOREVER:
-                tally.left_out["elements of queues that were not drained"] += missing
+                tally.left_out["elements whose queue was not drained"] += missing
                 missing = 0
             elif not was_asked:
-                tally.left_out["elements of queues without an answered dequeue"] += missing
+                tally.left_out["elements whose queue never answered a dequeue"] += missing
             elif missing <= open_takes:
                 reason = "elements that a dequeue of unknown outcome may have taken"
                 tally.left_out[reason] += missing
@@ -86,13 +87,17 @@ class TotalQueueChecker:
                     text = f"was put into {{queue}} {how_often(element.certain)}, but {came_out}"
                     found.append(_anomaly("lost-element", key, element, text))
         note = (
-            f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"
+            f"{recovered:,} found whose enqueue had an unknown outcome, {duplicated:,} duplicated"
         )
         return concluded(found, tally.observed(history), note)
 
 
 def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], int, bool]:
-    """Return (elements, number of indeterminate dequeues, whether any dequeue was answered)."""
+    """Collect the enqueues and dequeues of one queue.
+
+    Return (its elements by ``identity``, number of indeterminate dequeues, whether any dequeue was
+    answered).
+    """
     elements: dict[Hashable, _Element] = {}
     open_takes, was_asked = 0, False
     for op in part.ops:
@@ -111,7 +116,7 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
             case ((Enqueue() | Dequeue()), Failed()):
                 pass
             case _:
-                tally.left_out["calls that do not belong to a queue"] += 1
+                tally.left_out["calls other than enqueue and dequeue"] += 1
     return elements, open_takes, was_asked
 
 

@@ -35,7 +35,7 @@ class UniqueIdsChecker:
         for ops in given.values():
             if len(ops) > 1:
                 outcome = ops[0].outcome
-                assert isinstance(outcome, Ok), "only answered operations were collected"
+                assert isinstance(outcome, Ok), "an op that got an identifier must be ok"
                 value = describe_value(outcome.values[0])
                 found.append(
                     anomaly(

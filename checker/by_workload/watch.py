@@ -1,7 +1,7 @@
 """Check etcd's watch guarantees: a watch shows the events of a log from a given revision on.
 
-An event is a value that somebody wrote, and its revision.  Revisions only grow, and may leave out
-numbers.  The events of one transaction have the same revision, or consecutive revisions.
+An event is a value that somebody wrote; the system gives it a revision.  Revisions only grow, and
+may leave out numbers.  The events of one transaction have the same revision, or consecutive ones.
 
     0: txn { send x 5 } -> 7                wrote event 5, which got revision 7
     1: txn { poll x 3 } -> [4, 2, 7, 5]     watched x from revision 3 on: saw event 2 of revision 4,
@@ -62,7 +62,7 @@ class _Event:
 
 @dataclass(frozen=True, slots=True)
 class _Watch:
-    """One watch, begun at revision ``start``, and the events that it showed, in that order."""
+    """One watch, begun at revision ``start``; ``seen`` has its events in the order of delivery."""
 
     op: Op
     start: int | None
@@ -96,12 +96,12 @@ class WatchChecker:
         events = [event for log in logs.values() for event in log.events.values()]
         unseen = sum(event.seen is None and bool(event.revisions) for event in events)
         observed = Observations(used=seen, what="events seen by watches")
-        return concluded(found, observed, f"{unseen:,} were written but not seen")
+        return concluded(found, observed, f"{unseen:,} written but seen by no watch")
 
 
 @dataclass(slots=True)
 class _Log:
-    """The events of one log, and the watches of it."""
+    """The events written to one key, and the watches that clients opened on that key."""
 
     key: str
     events: dict[Hashable, _Event] = field(default_factory=dict)
@@ -153,18 +153,21 @@ class _Log:
                 yield from self._gap(watch, known, ends)
 
     def _origins(self) -> Iterator[Anomaly]:
-        """Report events seen by a watch whose write failed, never happened, or began too late."""
+        """Report events that a watch saw although no successful write can have produced them.
+
+        The write failed, was never attempted, or began only after the watch had ended.
+        """
         for event in self.events.values():
             if event.seen is None:
                 continue
-            seen = f"process {event.seen.process} saw {event} of {self._name}"
+            seen = f"process {event.seen.process} saw {event} in {self._name}"
             if event.writes:
                 write = event.writes[0]
                 if precedes(event.seen, write):
                     text = f"{seen} before process {write.process} wrote it"
                     yield self._anomaly("future-event", (event.seen, write), text)
             elif event.refused is not None:
-                text = f"{seen}, although process {event.refused.process} failed to write it"
+                text = f"{seen}, although its write by process {event.refused.process} had failed"
                 yield self._anomaly("unwritten-event", (event.refused, event.seen), text)
             else:
                 yield self._anomaly(
@@ -172,11 +175,14 @@ class _Log:
                 )
 
     def _duplicates(self) -> Iterator[Anomaly]:
-        """Report events that have more revisions than writes."""
+        """Report values that appear at more revisions than they were written."""
         for event in self.events.values():
             if len(event.revisions) > max(len(event.writes), 1):
                 revisions = " and ".join(map(str, sorted(event.revisions)))
-                text = f"{event} of {self._name} has revisions {revisions}, but fewer writes"
+                text = (
+                    f"{event} appears in {self._name} at revisions {revisions}, more often than it"
+                    " was written"
+                )
                 yield self._anomaly("duplicate-event", event.revisions.values(), text)
 
     def _writes(self, known: list[_Place]) -> Iterator[Anomaly]:
@@ -184,15 +190,15 @@ class _Log:
         first: tuple[Op, str] | None = None  # The earliest-ending write so far.
         writes = [(*place, write) for place in known if (write := self._writer(place[1]))]
         for revision, name, write in sorted(writes, key=lambda each: (-each[0], each[2].completed)):
-            told = f"{self.events[name]}, which has revision {revision}"
+            told = f"{self.events[name]} (revision {revision})"
             if first is not None and precedes(first[0], write):
-                text = f"in {self._name}, {told}, was written after {first[1]}"
+                text = f"{told} was written to {self._name} after {first[1]}"
                 yield self._anomaly("misordered-events", (first[0], write), text)
             if first is None or write.completed < first[0].completed:
                 first = write, told
 
     def _writer(self, name: Hashable) -> Op | None:
-        """Return the only transaction that may have written event ``name``; else ``None``."""
+        """Return the transaction that wrote the event; ``None`` unless exactly one may have."""
         writes = self.events[name].writes
         return writes[0] if len(writes) == 1 else None
 
@@ -206,13 +212,13 @@ class _Log:
         at, shown = watch.start, set[_Place]()
         for place in watch.seen:
             revision, name = place
-            whose = f"process {watch.op.process}, which was at revision {at} of {self._name},"
+            whose = f"process {watch.op.process} had reached revision {at} of {self._name}"
             if place in shown:
-                text = f"{whose} saw {self.events[name]} of revision {revision} twice"
+                text = f"{whose}, and saw {self.events[name]} of revision {revision} twice"
                 yield self._anomaly("duplicate-event", (watch.op,), text)
                 return
             if at is not None and revision < at:
-                text = f"{whose} saw {self.events[name]} of revision {revision} next"
+                text = f"{whose}, but then saw {self.events[name]} of revision {revision}"
                 yield self._anomaly("misordered-events", (watch.op,), text)
                 return
             at = revision
@@ -251,7 +257,8 @@ class _Log:
                 text = f"{said}, although it saw {self.events[other]} of the same transaction"
                 return self._anomaly("torn-transaction", (writer, watch.op), text)
         told = event.revisions[revision]
-        text = f"{said}, which process {told.process} {'wrote' if told in event.writes else 'saw'}"
+        did = "wrote" if told in event.writes else "saw"
+        text = f"{said}, although process {told.process} {did} that event"
         return self._anomaly("missed-event", (told, watch.op), text)
 
     @property

@@ -1,8 +1,8 @@
 """Decorators that compile kernels with numba.
 
 A function that only other kernels call is *inner*.  It needs no entry points for Python and C,
-and no place of its own in the cache, since it is compiled into its callers.  Generating these took
-half of the compile time.
+and no place of its own in the cache, since it is compiled into its callers.  Leaving both out
+halves the compile time.
 """
 
 from __future__ import annotations
@@ -18,11 +18,14 @@ _Answer = TypeVar("_Answer")
 _CACHED: Any = {"cache": True, "nogil": True, "no_cfunc_wrapper": True}
 _INNER: Any = {"nogil": True, "no_cpython_wrapper": True, "no_cfunc_wrapper": True}
 _BARE: Any = {"_nrt": False}
-"""Numba options that turn reference counting off; test_kernels.py checks effect and need."""
+"""Numba options that turn reference counting off.
+
+They are private to numba, so test_kernels.py checks that they still work and are still needed.
+"""
 
 
 def jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
-    """Compile a kernel when it is first called, and cache it.  It may allocate memory."""
+    """Compile a kernel on its first call, and cache it.  Unlike ``bare_jit``, allow allocation."""
     return cast("Callable[_Args, _Answer]", njit(**_CACHED)(function))
 
 
@@ -41,5 +44,5 @@ def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
 
 
 def bare_inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
-    """Compile a function that only other kernels call, and that allocates nothing."""
+    """Compile a helper of kernels without reference counts; it must not allocate memory."""
     return cast("Callable[_Args, _Answer]", njit(**_INNER, **_BARE)(function))

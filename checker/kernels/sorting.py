@@ -51,7 +51,7 @@ def ascending(numbers: Ints) -> Int64s:
 def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, aside: Int64s) -> None:
     """Merge ``order[low:middle]`` and ``order[middle:high]``, each of which is in order already.
 
-    ``aside`` is scratch space for the part of the first range that overlaps the second.
+    ``aside`` is scratch space for those items of the first range that have to move.
     """
     # Two binary searches narrow ``low`` and ``high`` to what overlaps; the rest is in its place.
     first, last = numbers[order[middle]], numbers[order[middle - 1]]

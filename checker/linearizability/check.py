@@ -61,7 +61,7 @@ class KeyVerdict:
 
 
 Each: TypeAlias = Callable[[Callable[[str], KeyVerdict], Iterable[str]], Iterable[KeyVerdict]]
-"""A ``map`` function, built-in or a pool's, that judges keys and keeps the results in order."""
+"""The ``map`` with which a check is applied to each key: the built-in one, or a pool's."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,10 +26,13 @@ SMALL_OPS_MAX: Final = 500
 before numba is even imported.  On longer ones, the compiled search is a hundred times as fast."""
 
 TINY_OPS_MAX: Final = 20
-"""Once numba is imported, the search in Python is faster only up to this many operations."""
+"""Python beats the compiled search only up to this many ops, if numba is already imported."""
 
 SMALL_STATES_MAX: Final = 20_000
-"""The most configurations to try for each hard key in the first of the two search rounds."""
+"""The limit on configurations for a first try at each key that needs the compiled search.
+
+Only then do undecided keys get the full budget, so that one key cannot starve the others.
+"""
 
 EASY_STATES_MAX: Final = 2_000
 """The search in Python gives up after this many configurations.  The key then counts as *hard*,

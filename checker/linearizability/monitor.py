@@ -42,8 +42,8 @@ class LinearizabilityMonitor(Generic[State]):
     def __init__(self, model: Model[State] | Specification[State], budget: Budget) -> None:
         """Create a monitor for objects that behave as ``model``.
 
-        ``budget.states_max`` applies to each answer. If an answer exceeds it, the monitor stops
-        checking that key.
+        If judging a single answer takes more than ``budget.states_max`` configurations, the monitor
+        stops checking that key.
         """
         self._model: Model[State] = as_model(model)
         self._budget = budget
@@ -97,7 +97,7 @@ class LinearizabilityMonitor(Generic[State]):
             heapq.heappush(key.events, (op.completed, True, op.index))
 
     def _horizon(self, now: Nanos) -> Nanos:
-        """Return the time before which all calls have outcomes, so that events can be judged.
+        """Return the time up to which the history can be judged: earlier calls all have outcomes.
 
         This is the invocation time of the oldest call in flight, or ``now`` if there is none.
         """
@@ -149,14 +149,16 @@ class LinearizabilityMonitor(Generic[State]):
 def _anomaly(key: str, stuck: Stuck) -> Anomaly:
     clock = clock_for([stuck.op])
     states = ", or ".join(end.state for end in stuck.dead_ends)
-    reasons = tuple(f"possible state {end.state}: {end.reason}" for end in stuck.dead_ends)
+    reasons = tuple(
+        f"possible state {end.state} does not fit: {end.reason}" for end in stuck.dead_ends
+    )
     return Anomaly(
         kind=KIND,
         source=SOURCE,
         evidence=(stuck.op.index,),
         explanation=(
             f"key {describe_key(key)}: {describe_op(stuck.op, clock)} is impossible: after the "
-            f"{stuck.explained:,} answers before it, the state can only be {states}"
+            f"{stuck.explained:,} earlier answers, the state can only be {states}"
         ),
         details=reasons,
     )

@@ -19,17 +19,17 @@ def verify(ops: Sequence[Op], model: Model[State], order: Sequence[int]) -> str 
     Cost: O(n) steps of the model.
     """
     if missing := {at for at, op in enumerate(ops) if isinstance(op.outcome, Ok)} - set(order):
-        return f"leaves out op {min(missing)}, which was answered"
+        return f"the order leaves out op {min(missing)}, which was answered"
     if len(set(order)) != len(order):
-        return "names an op twice"
+        return "the order names an op twice"
     state, begun = model.initial, -1
     latest: dict[ProcessId, int] = {}
     for at in order:
         op = ops[at]
         if isinstance(op.outcome, Failed):
-            return f"contains an op that failed: {describe_op(op)}"
+            return f"the order contains an op that failed: {describe_op(op)}"
         if op.completed < begun or latest.get(op.process, -1) > op.index:
-            return f"puts an op after one that it must precede: {describe_op(op)}"
+            return f"the order puts this op after one that it must precede: {describe_op(op)}"
         begun, latest[op.process] = max(begun, op.invoked), op.index
         after = model.step(state, op.call, op.outcome if isinstance(op.outcome, Ok) else None)
         if isinstance(after, Inconsistent):

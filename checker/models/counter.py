@@ -55,7 +55,7 @@ class Counter:
 
 
 def _told(call: Call, outcome: Ok, otherwise: int | None) -> Value:
-    """Return the counter value in ``outcome``, or ``otherwise`` if ``outcome`` has no values."""
+    """Return the counter value that the call returned; ``otherwise`` is the default if none."""
     if not outcome.values:
         return otherwise
     told = outcome.values[0]

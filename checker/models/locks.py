@@ -160,7 +160,8 @@ class Semaphore:
         held = dict(state)
         if isinstance(call, Acquire):
             if sum(held.values()) + call.permits > self.permits:
-                return Inconsistent(f"permits held: {self.describe(state)}, of {self.permits}")
+                holders = self.describe(state)
+                return Inconsistent(f"too few of {self.permits} permits were free; held: {holders}")
             held[owner] = held.get(owner, 0) + call.permits
         else:
             if held.get(owner, 0) < call.permits:

@@ -35,7 +35,11 @@ class Specification(Protocol[State]):
 
 
 def as_model(model: Model[State] | Specification[State]) -> Model[Any]:
-    """Return a full model unchanged, or wrap a bare specification in ``Possibilities``."""
+    """Return a complete ``Model`` for a user's model, which may have only ``initial`` and ``step``.
+
+    If it also has ``name``, ``describe`` and ``observes_only``, it is returned unchanged. Otherwise
+    it is wrapped in ``Possibilities``.
+    """
     if all(hasattr(model, name) for name in ("name", "describe", "observes_only")):
         return cast("Model[Any]", model)
     return Possibilities(model)
@@ -77,9 +81,10 @@ class Possibilities(Generic[State]):
         return frozenset(reached) if reached else Inconsistent(min(reasons))
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        """Return whether the call leaves every set of states as it is.
+        """Return whether the call leaves every set of possible states as it is.
 
-        Only indeterminate calls qualify: even the answer of a read may remove states from the set.
+        That holds only for a read-only call that is also indeterminate. An answered read does not
+        qualify, because its answer may rule out some of the possible states.
         """
         observes = getattr(self._specification, "observes_only", None)
         return outcome is None and observes is not None and bool(observes(call, None))

@@ -17,7 +17,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 QueueState: TypeAlias = tuple[Hashable, ...]
-"""The elements as hashable keys (see ``identity``), in the order in which they will come out."""
+"""The elements, each wrapped by ``identity``, in the order in which they will come out."""
 
 _ANY: Final = "any"
 
@@ -38,9 +38,10 @@ class _Container:
                 raise ForeignCall(self.name, call)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return a tag for the element that the call adds ("in") or removes ("out").
+        """Return the effects of the call that other ops may depend on: see ``ElementModel``.
 
-        An indeterminate dequeue may have taken any element, so its tag is ``_ANY``.
+        An enqueue has the effect ``("in", element)``, and a dequeue ``("out", element)``. An
+        indeterminate dequeue may have taken any element, so its effect is ``_ANY``.
         """
         match call:
             case Enqueue(element=element):
@@ -112,7 +113,7 @@ class UnorderedQueue(_Container):
 
     name = "unordered-queue"
     initial: QueueState = ()
-    """The order within the state means nothing here."""
+    """The empty queue. States are kept sorted, so that equal contents give equal tuples."""
 
     def step(
         self, state: QueueState, call: Call, outcome: Ok | None
@@ -155,6 +156,6 @@ def _without(state: QueueState, element: Hashable) -> QueueState:
 
 
 def _rank(element: Hashable) -> tuple[str, Scalar]:
-    assert isinstance(element, tuple), "identities are pairs of a type and a value"
+    assert isinstance(element, tuple), "expected a (type, value) pair from identity()"
     kind, value = element
     return kind.__name__, value

@@ -1,4 +1,4 @@
-"""A set of elements, and the set of identifiers that were given out."""
+"""Two models whose state is a set: a set of elements, and a generator of unique identifiers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 SetState: TypeAlias = frozenset[Hashable]
-"""The elements as hashable keys (see ``identity``)."""
+"""The elements, each wrapped by ``identity``."""
 
 
 class SetModel:

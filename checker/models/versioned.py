@@ -19,8 +19,8 @@ class VersionedRegister:
     """One key of the key-value service of MIT's course 6.5840.
 
     1. A put takes effect exactly if it names the current version, which then grows by one. It
-       returns whether it took effect. An empty answer means that the put may or may not have taken
-       effect, but cannot do so later.
+       returns whether it took effect. A put that completes ok without a return value may or may not
+       have taken effect; unlike an indeterminate one, it cannot do so after its completion.
     2. A read returns the value and its version, or None where there is no value yet.
     """
 
@@ -45,7 +45,8 @@ class VersionedRegister:
                 if outcome is None or _seen(outcome) == state:
                     return state
                 answer = describe_value(outcome.values[0])
-                return Inconsistent(f"there was {self.describe(state)}, the read answered {answer}")
+                held = self.describe(state)
+                return Inconsistent(f"the key held {held}, but the read answered {answer}")
             case _:
                 raise ForeignCall(self.name, call)
 
@@ -65,7 +66,7 @@ class VersionedRegister:
 
 
 def _seen(outcome: Ok) -> Hashable:
-    """Return the state that a read answered, or None if the answer is malformed."""
+    """Convert the answer of a read to a state; return None if the answer is malformed."""
     match outcome.values[0]:
         case None | ():
             return VersionedRegister.initial

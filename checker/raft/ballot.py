@@ -45,8 +45,9 @@ class Ballot:
     def booted(self, event: Booted, here: Sighting, *, first: bool) -> None:
         """Check the term and vote that the node restarted with; skip this on its ``first`` start.
 
-        A node that knows that it lost its disk need not recover anything, but it must still not
-        vote for a second candidate in any term.
+        ``here`` locates the event in the node's trace. A node that knows that it lost its disk need
+        not recover anything. This checker still remembers its earlier votes, so a vote for a second
+        candidate in one of those terms is reported.
         """
         if is_wiped(event):
             self._told_term = 0
@@ -78,7 +79,10 @@ class Ballot:
         self._vote(event.term, event.candidate, here)
 
     def leads(self, term: int, here: Sighting) -> None:
-        """Check that a new leader's vote for itself is durable, since the election counted it."""
+        """Check that a new leader's vote for itself is durable.
+
+        That vote was part of its majority. If a crash erased it, the node could vote again.
+        """
         self._reveal(term, here)
         if self._durable_votes.get(term) != self._node:
             self._report(
@@ -111,8 +115,8 @@ class Ballot:
         elif event.vote is not None and event.term not in self._votes:
             self._report(
                 Invariant.DURABLE_FIRST,
-                f"{self._node} persisted a vote for {event.vote} in term {event.term} that it had"
-                " not given",
+                f"{self._node} persisted a vote for {event.vote} in term {event.term}, although it"
+                " had not voted in that term",
                 self._durable_seen,
                 here,
             )

@@ -18,7 +18,7 @@ from hearsay.checker.raft.prefix import Prefix, common, cut, empty_log, extend, 
 from hearsay.histories.cluster.trace import Answered, Applied
 
 BEFORE_ALL_TERMS: Final = -1
-"""The ``commit_term`` of the empty log, which counts as committed before any real term."""
+"""A term below all real ones. The empty log counts as committed in it, and so from the start."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,10 @@ class Cluster:
         self._terms: dict[int, Sighting] = {}
         self._begun: set[int] = set()
         self._foreign: dict[Prefix, None] = {}
-        """Entries seen on some node, but not (yet) appended by the leader of their term."""
+        """Entries that some node has, but that their term's leader was not yet seen to append.
+
+        Traces are read in any order, so the leader's own event may still come.
+        """
         self._images: dict[Prefix, tuple[int, Sighting]] = {}
         self._by_chain: dict[int, Prefix] = {EMPTY: self.root}
 
@@ -119,11 +122,12 @@ class Cluster:
                 self._foreign[prefix] = None
             other = self._entries.setdefault((prefix.index, term), prefix)
             if other is not prefix:
-                assert other.seen is not None, "only the empty log was never appended"
+                assert other.seen is not None, "an entry lacks the event that first showed it"
                 differs = common(other, prefix).index + 1
                 self._findings.report(
                     Invariant.LOG_MATCHING,
-                    f"{_who(other.seen, here)} had different entries {prefix.index} of term {term}"
+                    f"{_who(other.seen, here)} had different entries of term {term} at index"
+                    f" {prefix.index}"
                     if differs == prefix.index
                     else f"{_who(other.seen, here)} both had an entry {prefix.index} of term"
                     f" {term}, but their logs before it differ, from entry {differs} on",
@@ -145,7 +149,7 @@ class Cluster:
         return prefix
 
     def snapshot(self, log: Prefix, image: int, here: Sighting) -> None:
-        """Check that a new snapshot of ``log``, with digest ``image``, equals the first one."""
+        """Check that all snapshots of the same ``log`` are equal; ``image`` is a digest of one."""
         first_image, first = self._images.setdefault(log, (image, here))
         if first_image != image:
             self._findings.report(
@@ -157,7 +161,7 @@ class Cluster:
             )
 
     def durable(self, node: str, term: int, log: Prefix, here: Sighting) -> None:
-        """Record that the disk of ``node`` holds ``log`` and the current term ``term``."""
+        """Record that ``node`` has ``log`` on disk, with ``term`` as its persisted current term."""
         by_node = self._durable.get(term)
         if by_node is None:
             by_node = self._durable[term] = {}
@@ -165,9 +169,9 @@ class Cluster:
         add_longest(by_node.setdefault(node, []), TermPrefix(term, log, here))
 
     def was_durable(self, node: str, term: int, last_index: int, last_term: int) -> bool:
-        """Return whether ``node``'s disk ever held entry ``last_index`` of ``last_term``.
+        """Return whether ``node``'s disk ever held the entry (``last_index``, ``last_term``).
 
-        The entry counts only if the node's persisted term was at least ``term`` at the time.
+        ``term`` is a lower bound on the node's own persisted term: earlier disk states are ignored.
         """
         first = bisect_left(self._durable_terms, term)
         return any(
@@ -203,13 +207,16 @@ class Cluster:
             self._learnt.setdefault(log, here)
 
     def truncated(self, dropped: Prefix, last_term: int, here: Sighting) -> None:
-        """Record that a node truncated its log, from the last entry of ``dropped`` onward.
+        """Record that a node truncated its log, and check that it dropped no committed entry.
 
-        ``last_term`` is the term of the node's last entry before the truncation. A node truncates
-        only in favour of a log with a later last term, and such a log has every entry committed in
-        terms up to ``last_term``. So it is a violation if ``dropped`` is committed in one of those
-        terms, whichever event arrives first. A commit in a later term proves nothing: a node may
-        drop an entry that another leader commits afterwards.
+        ``dropped`` is the node's log up to and including the first entry that it removed.
+        ``last_term`` is the term of the node's last entry before the truncation.
+
+        A node truncates only in favour of a log with a later last term, and such a log has every
+        entry committed in terms up to ``last_term``. So it is a violation if the removed entry is
+        committed in one of those terms, even if the checker sees that commit only afterwards. A
+        commit in a later term proves nothing: a node may drop an entry that another leader commits
+        later.
         """
         if dropped.truncated_term is None or last_term > dropped.truncated_term:
             dropped.truncated_term, dropped.truncated_seen = last_term, here
@@ -224,9 +231,9 @@ class Cluster:
         if (known.term, known.digest) != (event.term, event.digest):
             self._findings.report(
                 Invariant.STATE_MACHINE_SAFETY,
-                f"{_who(first, here)} applied different entries {event.index}"
+                f"{_who(first, here)} applied different entries at index {event.index}"
                 + (
-                    f" of term {event.term}"
+                    f", both of term {event.term}"
                     if event.term == known.term
                     else f": one of term {known.term}, one of term {event.term}"
                 ),
@@ -248,7 +255,10 @@ class Cluster:
             )
 
     def acknowledged(self, term: int, log: Prefix, event: Answered, here: Sighting) -> None:
-        """Record that a client was told in ``term`` that the last entry of ``log`` committed."""
+        """Record that a node told a client that its write is committed.
+
+        The write is the last entry of ``log``, and ``term`` is the term in which the node answered.
+        """
         first, seen = self._requests.setdefault((event.client, event.sequence), (log, here))
         if first is not log:
             self._findings.report(
@@ -297,7 +307,7 @@ class Cluster:
                 )
 
     def _check_origins(self, findings: Violations) -> None:
-        """Check that each term had a vote, and that each entry came from the leader of its term."""
+        """Check that some node voted in each term, and that leaders wrote all entries."""
         for term, here in self._terms.items():
             if term not in self._begun:
                 findings.report(
@@ -313,7 +323,7 @@ class Cluster:
             if entry not in self._foreign
         }
         for entry in self._foreign:
-            assert entry.seen is not None, "only the empty log was never appended"
+            assert entry.seen is not None, "an entry lacks the event that first showed it"
             original = written.get((entry.index, entry.term))
             findings.report(
                 Invariant.FROM_LEADERS,
@@ -324,15 +334,19 @@ class Cluster:
             )
 
     def _foreignness(self, entry: Prefix, original: Prefix | None) -> str:
-        """Say how ``entry`` differs from ``original``, the leader's entry at that index, if any."""
+        """Say what is wrong with an entry that the leader of its term did not write.
+
+        ``original`` is that leader's entry with the same index and term, or None if it has none.
+        The caller puts the node's name in front of the result.
+        """
         what = f"entry {entry.index} of term {entry.term}"
         leader = self.leaders.get(entry.term)
         if leader is None:
-            said = f"appended {what}, a term without a leader"
+            said = f"appended {what}, although that term had no leader"
         elif original is None:
             said = f"appended {what}, which {leader.node}, the leader, never wrote"
         elif entry.digest != original.digest:
-            said = f"stored an {what} that differs from the one that leader {leader.node} wrote"
+            said = f"stored {what}, but not as leader {leader.node} wrote it"
         else:
             said = (
                 f"stored {what}, but the entries before it differ from those of leader"
@@ -375,7 +389,8 @@ class Cluster:
 
         ``decision`` is that commit. A member counts only if it was in the leader's term when it
         held the entry. If the leader committed several entries in a row without a majority, the
-        earliest is reported. Other violations that cite this commit are blamed on the leader.
+        earliest is reported. The commit is also marked as the cause of any other violation that has
+        it as evidence.
         """
         leader = decision.sighting.node
         unheard = sum(member in evidence.silent and member != leader for member in members)
@@ -417,9 +432,9 @@ class Cluster:
         findings.blame_commit(decision.sighting)
 
     def _before(self, decision: TermPrefix) -> TermPrefix | None:
-        """Return the commit of the entry just before the last one in ``decision.prefix``.
+        """Step back by one entry: if ``decision`` commits entry n, return the record for n - 1.
 
-        Return ``None`` unless the same leader committed both entries in the same term.
+        Return ``None`` unless the same leader committed entry n - 1 in the same term.
         """
         prefix = decision.prefix.parent
         seen = prefix.commit_seen
@@ -442,11 +457,11 @@ class Cluster:
         if holds(log, longest):
             self.committed, self._committed_seen = log, here
             return
-        assert seen is not None, "every log holds the empty one"
+        assert seen is not None, "a conflict needs an earlier commit, but none was recorded"
         self._findings.report(
             Invariant.COMMITTED_AGREE,
-            f"{_who(seen, here)} committed logs that differ from entry"
-            f" {common(longest, log).index + 1} on",
+            f"{_who(seen, here)} committed logs that diverge at entry"
+            f" {common(longest, log).index + 1}",
             seen,
             here,
         )
@@ -499,5 +514,5 @@ def _entries(first: int, last: int) -> str:
 
 def _who(first: Sighting, second: Sighting) -> str:
     if first.node == second.node:
-        return f"{first.node} at two times"
+        return f"{first.node}, at two different times,"
     return f"{first.node} and {second.node}"

@@ -1,6 +1,7 @@
-"""Check leader completeness: later leaders must hold the entries that earlier terms promised.
+"""Check leader completeness: a new leader must hold all entries committed in earlier terms.
 
-A *promise* is a log prefix that was committed, or whose last entry was acknowledged to a client.
+It must also hold all entries that were acknowledged to clients. The code calls a log prefix that
+was committed, or whose last entry was acknowledged, a *promise*.
 """
 
 from __future__ import annotations
@@ -16,8 +17,8 @@ from hearsay.checker.raft.prefix import Prefix, common, holds
 class TermPrefix:
     """A log prefix together with a term.
 
-    The prefix is either a promise (committed or acknowledged in that term), or the log with which
-    the leader of that term was elected.
+    The prefix was either committed or acknowledged to a client in that term, or it is the log with
+    which the leader of that term was elected.
     """
 
     term: int
@@ -27,26 +28,31 @@ class TermPrefix:
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """A violation: the log of a new leader (``election``) lacks an earlier term's ``promise``."""
+    """A violation: a new leader lacks entries that an earlier term committed or acknowledged.
+
+    ``promise`` is the log up to those entries, and ``election`` is the new leader's log.
+    """
 
     promise: TermPrefix
     election: TermPrefix
 
     @property
     def index(self) -> int:
-        """Return the first index at which the leader's log differs from the promised one."""
+        """Return the index of the first committed or acknowledged entry that the leader lacks."""
         return common(self.promise.prefix, self.election.prefix).index + 1
 
 
 class Completeness:
-    """Checks that each new leader's log has all promises (committed prefixes) of earlier terms.
+    """Checks that each new leader holds everything committed or acknowledged in earlier terms.
 
-    Promises and elections may arrive in any order.
+    A log prefix that was committed or acknowledged is called a *promise*. Promises and elections
+    may be recorded in any order. Two lists, both sorted by term, make one comparison enough in most
+    cases:
 
-    1. ``_joins[k]`` is the longest promise of the first k + 1 terms that have promises. Unless
-       promises diverge, a log that contains ``_joins[k]`` contains all promises of those terms.
-    2. ``_meets[k]`` is the common prefix of the logs of all leaders, from the k-th term with an
-       election onward. A promise contained in ``_meets[k]`` is contained in all these logs.
+    1. ``_joins[k]`` is the longest promise made up to term ``_promise_terms[k]``. It contains all
+       other promises up to that term, unless two of them conflict (``_branched``).
+    2. ``_meets[k]`` is the common prefix of the logs of all leaders elected in term
+       ``_election_terms[k]`` or later. If it contains a promise, so do all these logs.
 
     Cost: O(log n) per promise and per election on a run that keeps the rule.
     """
@@ -75,12 +81,12 @@ class Completeness:
             for election in self._elections[election_term]:
                 if not holds(election.prefix, prefix):
                     return Gap(record, election)
-        raise AssertionError("every leader's log holds the prefix, but their common part does not")
+        raise AssertionError("each later leader has the committed entries, but _meets lacks them")
 
     def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that a leader of ``term`` was elected with the log ``prefix``.
 
-        Return a violation if that log lacks a promise of an earlier term.
+        Return a violation if that log lacks an entry committed or acknowledged in an earlier term.
         """
         election = TermPrefix(term, prefix, sighting)
         self._elections.setdefault(term, []).append(election)

@@ -53,8 +53,9 @@ _FAULTS: Final = (
 _BITS: Final = 12
 """The number of bits that encode one node in an abstract state.
 
-A node has one of 5 roles, 3 term relations, 4 log relations, 4 commit relations, 8 fault groups
-(including "none") and 2 recovery states: 5 * 3 * 4 * 4 * 8 * 2 = 3,840 values.
+A node has one of 5 roles. Compared with the other nodes, its term falls into one of 3 classes, its
+log into one of 4, and its commit point into one of 4. It suffers one of 8 groups of faults
+(including "none"), and is recovering or not: 5 * 3 * 4 * 4 * 8 * 2 = 3,840 values.
 """
 
 
@@ -85,7 +86,10 @@ def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) 
 def states_over_time(
     traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
 ) -> Iterator[tuple[int, int]]:
-    """Yield (time in nanoseconds, abstract state) over the run; ``visited`` defines the states."""
+    """Yield (time in nanoseconds, abstract state) over the run.
+
+    The function ``visited`` documents what an abstract state consists of.
+    """
     cluster = _Cluster(sorted(traces))
     now = -1
     for time, node, event in _merged(traces, events):
@@ -100,7 +104,7 @@ def states_over_time(
 def _merged(
     traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]
 ) -> list[tuple[int, str, Any]]:
-    """Return all events that may change a state, sorted by time."""
+    """Return (time, node, event) for all events that may change the abstract state, by time."""
     told = _TOLD
     merged: list[tuple[int, str, Any]] = [
         (event.time, "", event)
@@ -133,7 +137,10 @@ class _Cluster:
         # The index and term of an entry determine the term of the entry before it (log matching).
         self._before: dict[tuple[int, int], int] = {}
         self._faults: dict[int, tuple[int, tuple[str, ...]]] = {}
-        """Maps the number of each active fault to its group and the nodes that it hit."""
+        """Maps the number of each active fault to (code of its effect, nodes that it hit).
+
+        The code is the position of the effect in ``_FAULTS``, counted from 1; other effects get 7.
+        """
 
     def take(self, name: str, event: _Told | FaultBegan | FaultEnded | NodeDied) -> None:
         match event:
@@ -201,9 +208,9 @@ class _Cluster:
         return (self._nodes[name] for name in names if name in self._nodes)
 
     def _hold(self, node: _Node, index: int, term: int) -> None:
-        """Replace the node's log by a log whose last entry has this ``index`` and ``term``.
+        """Set our model of the node's log to one whose last entry has this ``index`` and ``term``.
 
-        The earlier entries are reconstructed from what other nodes appended.
+        The terms of the earlier entries are looked up among the appends seen so far on any node.
         """
         if index < len(node.terms) and node.terms[index] == term:
             del node.terms[index + 1 :]

@@ -118,12 +118,12 @@ class Violations:
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
-        """Mark the unjustified commit ``wrong`` as the cause of each violation that cites it.
+        """Blame the unjustified commit ``wrong`` for each violation that has it as evidence.
 
-        If the evidence shows the same node applying or acknowledging those entries afterwards, that
-        event is blamed in the same way.
+        The evidence may instead show the same node applying or acknowledging the wrongly committed
+        entries later. Then that later event gets the blame.
         """
-        assert isinstance(wrong.event, Committed), "only leaders that commit are blamed for it"
+        assert isinstance(wrong.event, Committed), "the event to blame must be a commit"
         for found in self._found.values():
             for seen in found.sightings:
                 if (

@@ -55,7 +55,10 @@ def _streams(
 
 
 def _times(events: Sequence[NodeEvent]) -> Iterator[int]:
-    """Yield the running maximum of the events' times, so that merging by time keeps their order."""
+    """Yield the time of each event of one node, raised where needed so that it never decreases.
+
+    Merging the traces of all nodes by these times keeps each node's events in their order.
+    """
     latest = None
     for event in events:
         latest = event.at if latest is None or event.at > latest else latest

@@ -67,17 +67,18 @@ class Point(Generic[T]):
 
 
 Steps: TypeAlias = Mapping[str, tuple[Point[T], ...]]
-"""The changes of one value (such as the term) at each node, ascending by the node's clock."""
+"""Maps each node to the changes of one of its values (such as its term), oldest first."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterLife:
     """The record of what the nodes of a cluster did over time.
 
-    Leaderships, boots and ends ascend by time. The times of different nodes can be compared for
-    drawing only, and only if the nodes share a clock. For a killed node, the ``End`` is at its last
-    event before the next boot. After a node's last boot there is an ``End`` only if the trace
-    records a stop.
+    ``leaderships``, ``boots`` and ``ends`` are sorted by time. The times of different nodes can be
+    compared for drawing only, and only if the nodes share a clock.
+
+    A killed node records no stop. If it boots again, its last event before that boot counts as the
+    end of its process. If it never does, it gets no ``End``.
 
     Attributes:
         roles: The role names used by ``RoleChanged``; a node that boots is a follower.

@@ -8,7 +8,7 @@ from hearsay.histories.cluster.trace import MembershipChanged
 
 
 class ReportedMemberships:
-    """The voters after each change of the membership; all nodes must report the same ones."""
+    """Checks that all nodes agree on who the voters are after each membership change."""
 
     def __init__(self, findings: Violations) -> None:
         self._findings = findings
@@ -20,11 +20,11 @@ class ReportedMemberships:
         """Record that, according to one node, ``entry`` changes the membership to ``voters``."""
         known, first = self._named.setdefault(entry, (voters, here))
         if known != voters:
-            how = "lists them in another order:" if set(known) == set(voters) else "counts"
+            how = "lists them in another order:" if set(known) == set(voters) else "says"
             self._findings.report(
                 Invariant.MEMBERSHIP,
-                f"from entry {entry.index} of term {entry.term} on, {first.node} counts the voters"
-                f" {', '.join(known)}, but {here.node} {how} {', '.join(voters)}",
+                f"from entry {entry.index} of term {entry.term} on, {first.node} says the voters"
+                f" are {', '.join(known)}, but {here.node} {how} {', '.join(voters)}",
                 first,
                 here,
             )
@@ -36,8 +36,8 @@ class ReportedMemberships:
     def counted(self, log: Prefix, voters: tuple[str, ...], line: int, here: Sighting) -> None:
         """Record that a node treats ``voters`` as the membership while its log is ``log``.
 
-        The node adopted these voters at ``line`` of its trace.  Only the latest log is kept for
-        each node and line.
+        ``line`` is the line of the node's trace at which it adopted these voters. Its log may grow
+        while it keeps them; a later call with the same node and ``line`` replaces the earlier one.
         """
         self._counted[here.node, line] = (log, voters, here)
 
@@ -48,7 +48,7 @@ class ReportedMemberships:
             if voters != expected:
                 findings.report(
                     Invariant.MEMBERSHIP,
-                    f"{here.node} counted the voters {', '.join(voters)}, but its log names"
+                    f"{here.node} took the voters to be {', '.join(voters)}, but its log names"
                     f" {', '.join(expected)}",
                     seen,
                     here,
@@ -84,7 +84,7 @@ class Electorate:
         self.voters, self._since, self._seen = voters, self._memberships.since(log), here
 
     def counts(self, log: Prefix, here: Sighting) -> None:
-        """Record the node's current voters and ``log``, to compare them when the traces end.
+        """Record the node's voters and log, to check later that the log names the same voters.
 
         This is called when the node restarts, leads or commits.
         """
@@ -97,8 +97,8 @@ class Electorate:
             self._memberships.name(log[event.index], event.voters, here)
         elif event.index and log:
             self._report(
-                f"{self._node} counts the voters {', '.join(event.voters)} from entry {event.index}"
-                f" on, but its log ends at index {len(log) - 1}",
+                f"{self._node} says the voters are {', '.join(event.voters)} from entry"
+                f" {event.index} on, but its log ends at index {len(log) - 1}",
                 here,
             )
         if event.index > self._since:
@@ -113,7 +113,10 @@ class Electorate:
         self._since, self._seen = max(self._since, index), here
 
     def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:
-        """Check that this leader may begin a membership change; call this before ``changed``."""
+        """Check that the node, as leader, is allowed to begin a membership change now.
+
+        This method must be called before ``changed``.
+        """
         if self._since > committed.index:
             self._report(
                 f"{self._node}, leader of term {term}, began to change the membership at entry"

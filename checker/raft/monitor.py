@@ -1,4 +1,4 @@
-"""Check Raft's invariants while the events of the nodes arrive."""
+"""Check Raft's invariants incrementally, one trace event at a time."""
 
 from __future__ import annotations
 
@@ -106,8 +106,8 @@ class RaftMonitor:
         if silent:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
-                f"no complete trace of {', '.join(silent)}: it is missing or begins after the"
-                " node's first start",
+                f"no complete trace of {', '.join(silent)}: the trace is missing, or begins after"
+                " the node's first start",
             )
         cluster = self._cluster
         if not cluster.leaders:
@@ -150,19 +150,23 @@ class _Node:
 
     @property
     def awaited(self) -> NodeEvent | None:
-        """Return the snapshot installation that blocks this node's later events, if any.
+        """Return the ``SnapshotInstalled`` event that holds up this node's later events, if any.
 
-        It cannot be judged until another node's events show which log the snapshot covers.
+        The monitor cannot judge that event until another node's trace shows which log the snapshot
+        covers.
         """
         return self._queue[0] if self._queue else None
 
     @property
     def complete(self) -> bool:
-        """Return whether everything that the node ever did is known."""
+        """Return whether the node's trace was followed without a gap from its very first start."""
         return self._from_the_start and self._replica.tracked and not self._queue
 
     def feed(self, event: NodeEvent) -> bool:
-        """Judge ``event``, or queue it if it must wait for other nodes; return true if judged."""
+        """Judge ``event`` and return true, or queue it and return false.
+
+        Events are queued while an installed snapshot matches no log seen so far (see ``awaited``).
+        """
         if not self._queue and self._take(event):
             return True
         self._queue.append(event)
@@ -180,8 +184,8 @@ class _Node:
         assert isinstance(event, SnapshotInstalled)
         findings.report(
             Invariant.SNAPSHOT,
-            f"{self.name} installed a snapshot at index {event.index} of term {event.term} of a"
-            " log that no node ever had",
+            f"{self.name} installed a snapshot at index {event.index} of term {event.term}, but"
+            " no node ever had the log that it covers",
             Sighting(self.name, self.line + 1, event),
         )
 
@@ -201,7 +205,7 @@ class _Node:
         return True
 
     def _goes_on(self, here: Sighting) -> bool:
-        """Handle an event of a node that is not running; return whether it can be judged.
+        """Handle an event before the node's first boot or after a stop; return whether to judge it.
 
         An event before the first boot cannot be judged: the start of the trace is missing.  An
         event after a stop is reported as a violation, and can be judged.
@@ -293,8 +297,8 @@ class _Node:
         if event.incarnation <= self._durable_incarnation:
             self._findings.report(
                 Invariant.RECOVERY,
-                f"{self.name} restarted with data missing from its disk: it counts this start as"
-                f" number {event.incarnation}, although it had already recorded start"
+                f"{self.name} restarted with data missing from its disk: it came back as"
+                f" incarnation {event.incarnation}, although it had already persisted incarnation"
                 f" {self._durable_incarnation}",
                 here,
             )

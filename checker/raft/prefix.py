@@ -13,10 +13,13 @@ from hearsay.checker.raft.findings import Sighting
 class Prefix:
     """A log up to and including one entry.  Compared by identity.
 
-    ``seen`` is the first event that appended this entry. ``Cluster`` sets four more fields.
-    ``commit_term`` is the lowest term whose leader committed the entry. ``truncated_term`` is the
-    highest last term of any log that was truncated starting at the entry. ``commit_seen`` and
-    ``truncated_seen`` are the corresponding events.
+    Attributes:
+        seen: The first event that appended this entry.
+        commit_term, commit_seen: The lowest term whose leader committed this entry, and the event
+            that shows the commit. ``Cluster`` sets both.
+        truncated_term, truncated_seen: Set by ``Cluster`` when a node truncates its log from this
+            entry on: the term of that log's last entry, and the event. If several nodes do so, the
+            highest term is kept.
     """
 
     __slots__ = (
@@ -61,12 +64,12 @@ class Prefix:
 
 
 def empty_log() -> Prefix:
-    """Return the root of a new tree: the log without entries."""
+    """Return a new log without entries; all logs extended from it form one tree of prefixes."""
     return Prefix(None, 0, 0, None)
 
 
 def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Prefix, bool]:
-    """Return ``prefix`` with one more entry, and whether that log is new to the tree.
+    """Return ``prefix`` with one more entry, and whether that log is seen for the first time.
 
     Raises:
         OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.
@@ -88,7 +91,7 @@ def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Pref
 
 
 def cut(prefix: Prefix, index: int) -> Prefix:
-    """Return the first ``index`` entries of ``prefix``, 0 <= index <= prefix.index.  O(log n)."""
+    """Return the log ``prefix`` cut off after entry ``index`` (0 to prefix.index).  O(log n)."""
     while prefix.index > index:
         prefix = prefix.jump if prefix.jump.index >= index else prefix.parent
     return prefix

@@ -50,7 +50,10 @@ class Replica:
         self._leads: int | None = None
         self._led = 0
         self._snapshots = {0}
-        """The indices of the snapshots that the node took or installed; 0 stands for none."""
+        """The snapshot indices with which the node may restart.
+
+        These are the snapshots that it took or installed, and 0 for a restart without a snapshot.
+        """
         self._electorate = Electorate(node, cluster.memberships, findings)
 
     @property
@@ -267,7 +270,7 @@ class Replica:
             self._report(
                 Invariant.DURABLE_FIRST,
                 f"{self._node} persisted a log that ends at index {event.last_index} of term"
-                f" {event.last_term}, but its memory has held no such log since its last write",
+                f" {event.last_term}, but had no such log in memory since its previous write",
                 self._durable_seen,
                 here,
             )
@@ -313,7 +316,7 @@ class Replica:
         return None
 
     def _find_part(self, event: Booted) -> Prefix | None:
-        """Return the log that the node restarted with, if it is a prefix of one in ``_written``."""
+        """Return the log that the node restarted with, if it is a ``_written`` log cut short."""
         for prefix in self._written:
             if 0 <= event.last_index < prefix.index:
                 part = cut(prefix, event.last_index)
@@ -336,7 +339,7 @@ class Replica:
                 " its disk"
             )
         return (
-            f"{self._node} restarted with a log that ends {ends}, which is neither the log that it"
+            f"{self._node} restarted with a log that ends {ends}; that is neither the log that it"
             " last synced nor one that it wrote afterwards"
         )
 
@@ -388,7 +391,7 @@ class Replica:
         if self._leads != term:
             elected = self._cluster.leaders.get(term)
             other = None if elected is None or elected.node == self._node else elected.node
-            but = f"{other} had been elected" if other else "it did not lead that term"
+            but = f"{other} had been elected" if other else "it was not that term's leader"
             self._report(
                 Invariant.COMMIT_RULE,
                 f"{self._node} committed entry {prefix.index} of term {prefix.term} as leader of"
@@ -433,8 +436,8 @@ class Replica:
             own = self._log[event.index] if 0 < event.index <= self.last.index else self.last
             self._report(
                 Invariant.APPLIED_COMMITTED,
-                f"{self._node} applied an entry {event.index} of term {event.term} that is not"
-                " the one in its log",
+                f"{self._node} applied entry {event.index} of term {event.term}, but its log does"
+                " not have that same entry",
                 own.seen,
                 here,
             )
@@ -447,7 +450,7 @@ class Replica:
             where = (
                 "its log lacks that entry"
                 if prefix is None
-                else "it did not know that it was committed"
+                else "it did not know that the entry was committed"
             )
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,

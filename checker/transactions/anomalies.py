@@ -1,4 +1,4 @@
-"""Describe the anomalies of a history, cycles and others, in terms of its operations."""
+"""Turn the anomalies found among transactions into explanations that name the operations."""
 
 from __future__ import annotations
 
@@ -77,17 +77,17 @@ SOURCES: Final[Mapping[str, str]] = MappingProxyType(
 _TITLES: Final[Mapping[str, str]] = MappingProxyType(
     {
         "G0": "transactions overwrote each other in a cycle",
-        "G1c": "transactions saw or replaced each other's writes in a cycle",
+        "G1c": "transactions form a cycle in which each saw or replaced a write of the one before",
         "G-single": "a transaction missed a write that came before it",
         "G-cursor": "a lost update of one key",
         "G-nonadjacent": "transactions saw writes in orders that contradict each other",
         "G2-item": "transactions fit no order: they form a cycle in which each precedes the next",
         "write-skew": "write skew: each of two transactions missed what the other wrote",
         "fractured-read": "part of a transaction's writes was seen and part was not",
-        "observed-transaction-vanishes": "a transaction was seen and later missed",
+        "observed-transaction-vanishes": "a reader saw a transaction, but later missed its writes",
         "write-conflict": "two transactions wrote the same key, but one missed the other's write",
-        "causal-violation": "a transaction missed a write, but saw what was written because of it",
-        "prefix-violation": "a snapshot is not a prefix of any order of transactions",
+        "causal-violation": "a transaction missed a write, but saw another that depends on it",
+        "prefix-violation": "no order of transactions lets each reader see a prefix of that order",
         "long-fork": "a long fork: two writes were seen in opposite orders",
         "G-update": "the transactions that write fit into no order",
     }
@@ -172,7 +172,10 @@ def _place(cycle: Cycle, row: int) -> int:
 
 
 def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
-    """Describe a cycle in one sentence; if exactly one write was missed, say which."""
+    """Describe a cycle in one sentence.
+
+    If its only rw edge is the last one, say which read missed which write.
+    """
     first, *_, missed = cycle.steps
     if [step.kind for step in cycle.steps].count(RW) == 1 and missed.kind == RW:
         reader, writer = name(missed.src), name(missed.dst)
@@ -209,10 +212,11 @@ def _headline(cycle: Cycle, words: Words) -> str:
 def vanishing(
     inferred: Inferred, words: Words, rows: Iterable[int], known: Iterable[Finding], *, lists: bool
 ) -> Iterator[Finding]:
-    """Yield a finding for each transaction that saw one write of another, then missed one.
+    """Yield a finding for each transaction that saw a writer's effects and then lost sight of them.
 
-    ``rows`` are the transactions on cycles. If ``known`` has a matching fractured read, its
-    evidence is reused.
+    For example, T1 writes x and y; T2 reads T1's x, and then an older y. Only the transactions in
+    ``rows``, those on dependency cycles, are examined. If ``known`` has a fractured read that shows
+    the same thing, its evidence is reused.
     """
     kind, columns = "observed-transaction-vanishes", inferred.columns
     cyclic = dict.fromkeys(rows)
@@ -293,7 +297,7 @@ def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:
         yield Finding(
             kind="cyclic-versions",
             txns=(),
-            sentence=f"the versions of {words.key(key)} form a cycle: each comes before another",
+            sentence=f"the values of {words.key(key)} fit no order: one would precede itself",
         )
 
 
@@ -306,7 +310,11 @@ class _Reads:
         self._words = words
 
     def of_bit(self, bit: int, describe: Callable[[int], Finding]) -> Iterator[Finding]:
-        """Yield ``describe(m)`` for the first few ``m`` with ``bit`` set in ``problem[m]``."""
+        """Yield findings for the first few micro-operations that have one kind of problem.
+
+        ``bit`` selects the problem, such as ``GARBAGE``. ``describe`` builds the finding from the
+        index of a micro-operation.
+        """
         found = np.flatnonzero(self._inferred.problem & bit)
         for m in found[:EXAMPLES_MAX]:
             yield describe(int(m))
@@ -421,7 +429,10 @@ class _Reads:
         )
 
     def duplicates(self) -> Iterator[Finding]:
-        """Yield findings for reads with a duplicate element; only ``unordered`` keys have any."""
+        """Yield findings for reads whose list has an element twice that was appended only once.
+
+        Inference marks every key with such a read as ``unordered``, so other keys are skipped.
+        """
         inferred, columns = self._inferred, self._columns
         if not inferred.unordered.any():
             return
@@ -478,7 +489,7 @@ def _lost_updates(inferred: Inferred, words: Words) -> Iterator[Finding]:
         name, said = words.key(key), [words.wrote(row, key) for row in rows]
         who = [words.processes(row) for row in rows]
         if who[0] == who[1]:
-            who[1] = "another of its transactions"
+            who[1] = "another transaction of the same process"
         more = f" (one of {lost.count:,} such pairs)" if lost.count > 1 else ""
         yield Finding(
             kind="lost-update",

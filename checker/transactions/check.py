@@ -56,15 +56,18 @@ from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
-"""Above this many transactions, only the requested models get a search for a valid order."""
+"""The most transactions for which an invalid history is checked against every consistency model.
+
+In larger histories, a valid order is searched for only under the models that the user asked for.
+"""
 
 _STEPS_MAX: Final = 200_000
 _TRIES_MIN: Final = 64
 _TRIES_MAX: Final = 1_000
-"""A history with repeated values is judged once for each guess of which writes its reads saw.
+"""The upper limit on attempts to guess which write each read saw, if values were written twice.
 
-The number of guesses is limited to ``_STEPS_MAX`` divided by the number of micro-operations,
-clamped to the range from ``_TRIES_MIN`` to ``_TRIES_MAX``.
+Each attempt judges the whole history. A history gets ``_STEPS_MAX`` divided by its number of
+micro-operations, but at least ``_TRIES_MIN`` and at most ``_TRIES_MAX`` attempts.
 """
 
 
@@ -80,9 +83,9 @@ class Judgement:
         ruled_out: The models that forbid any of these anomalies, weakest first.
         strongest: The strongest models still possible.
         undecided: Kinds of anomalies whose search was given up.
-        answers: Maps each model to whether the transactions can be ordered as it demands. It covers
-            the requested models (all models, if a small history breaks any), except those that a
-            cycle or a simpler anomaly already rules out.
+        answers: Maps consistency models to whether some order of the transactions satisfies them.
+            Models that a cycle or a simpler anomaly rules out are left out. Normally only the
+            requested models are tried; in a small history with an anomaly, all are.
         ambiguous: The reason why the dependencies are incomplete, in words; empty if they are
             complete.
     """
@@ -121,10 +124,11 @@ def check(
             linearizable.
 
     Returns:
-        ``Invalid`` with the anomalies that rule out one of the models. Its note says which models
-        they rule out, weakest first, and the strongest still possible. ``Valid`` if no such
-        anomaly was found; a note names anomalies that only stronger models forbid.
-        ``Inconclusive`` if nothing was answered, or if repeated values leave too many choices.
+        ``Invalid`` with the anomalies that rule out one of the models. The verdict's note names the
+        weakest models that the history breaks, and the strongest that it may still satisfy.
+        ``Valid`` if no such anomaly was found; a note names anomalies that only stronger models
+        forbid. ``Inconclusive`` if nothing was answered, or if values were written repeatedly and
+        there are too many ways to match reads with writes.
 
     Raises:
         KeyError: No workload or model has that name.
@@ -185,13 +189,15 @@ def judge(
         if ambiguity.is_complete and not always.isdisjoint(models):
             _, mildest = min(broken, key=lambda each: (-len(each[1]), len(each[0])))
             shown = _judged(ambiguity.resolved(mildest), kind, models, budget, assumed)
-            caveat = " (some values were written repeatedly; any other choice of writers fails too)"
+            caveat = " (some values were written repeatedly; it fails whichever write a read saw)"
             return replace(
                 shown,
                 ruled_out=tuple(model for model in shown.ruled_out if model in always),
                 findings=tuple(replace(f, sentence=f.sentence + caveat) for f in shown.findings),
             )
-    reads = f"the check left out {counted(len(distinct(ambiguity.read)), 'read')} of such values"
+    reads = (
+        f"the check left out {counted(len(distinct(ambiguity.read)), 'read')} with no clear writer"
+    )
     return replace(judgement, ambiguous=f"{judgement.ambiguous}: {reads}")
 
 
@@ -204,7 +210,7 @@ def _judged(
     *,
     explains: bool = True,
 ) -> Judgement:
-    """Judge a history once, without guessing which write a read of a repeated value saw.
+    """Judge a history as it stands, without guessing which write a read of a repeated value saw.
 
     If ``explains`` is false, only decide which of ``models`` are ruled out, without explaining why.
     """
@@ -268,9 +274,10 @@ def _judged(
 
 
 def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tuple[str, ...]:
-    """Return the anomaly names of ``findings``, plus names for failed searches for an order.
+    """Return the names of all anomalies: those in ``findings``, and those that ``answers`` implies.
 
-    A model whose answer is ``NO_ORDER`` adds a name unless earlier names already rule it out.
+    If no order of transactions satisfies a model, the matching anomaly (such as "no-serial-order")
+    is added, unless an anomaly already in the list rules that model out.
     """
     kinds = list(dict.fromkeys(finding.kind for finding in findings))
     for model, demand in DEMANDS.items():
@@ -282,9 +289,11 @@ def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tupl
 def _weakest_without_order(
     orders: Orders, models: Iterable[str], broken: Iterable[str]
 ) -> Iterator[str]:
-    """Yield, for each of ``models`` without a valid order, the weakest implied model without one.
+    """Yield the weakest models to report as violated because no order of transactions fits them.
 
-    A model is skipped if it implies one that is in ``broken`` or was already yielded.
+    Each of ``models`` that no order fits is replaced by the weakest model that it implies and that
+    no order fits either. It is skipped if a model in ``broken``, or one yielded earlier, already
+    explains its failure.
     """
     found = set(broken)
     for model in models:
@@ -349,9 +358,10 @@ def _not_falsified(judgement: Judgement, models: Sequence[str], summary: str) ->
 
 
 def _observed(columns: TxnColumns) -> Observations:
-    """Count the informative reads: those that saw a written value, or found a written key empty.
+    """Count the informative reads.
 
-    A value that no operation of the history wrote does not count.
+    A read counts if it saw a value that some operation wrote, or if it found nothing in a key that
+    some operation may have written.
     """
     made = np.zeros(len(columns.values), dtype=np.bool_)
     made[columns.argument[columns.f == WRITE]] = True

@@ -42,7 +42,10 @@ WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
         "rw-register": HistoryKind(lists=False, closed=False),
     }
 )
-"""The kind of history for each workload name; "rw-register" is judged as in Elle."""
+"""The kind of history for each workload name.
+
+Only "rw-register" tolerates reads of values that nobody wrote, because Elle does so too.
+"""
 
 DEFAULT_MODELS: Final = ("strict-serializable",)
 
@@ -80,7 +83,7 @@ class TransactionChecker:
         )
 
     def judgement(self, history: History, budget: Budget) -> Judgement:
-        """Return everything that is known about the history, not only the verdict."""
+        """Return the full analysis: dependencies, anomalies, and the models that they rule out."""
         from hearsay.checker.transactions.check import judge  # noqa: PLC0415  See above.
         from hearsay.histories.txn_columns import to_txn_columns  # noqa: PLC0415  See above.
 

@@ -118,8 +118,9 @@ def picture(
 def _place(boxes: Mapping[int, _Box], edges: Sequence[Edge]) -> None:
     """Place the boxes on an ellipse in the order of the cycle, wide enough that no two touch.
 
-    Two points at distance 1 may differ by only 1 / sqrt(2) in both x and y, so the layout is
-    stretched by sqrt(2). A cycle of only two boxes is laid out side by side and needs no stretch.
+    Two boxes are clear of each other only if they are a full box apart in x or in y. Diagonal
+    neighbours therefore need sqrt(2) times the distance, and the layout is stretched by that
+    factor. A cycle of only two boxes is laid out side by side and needs no stretch.
     """
     import networkx as nx  # noqa: PLC0415  It takes long to import, and few runs have a cycle.
 

@@ -13,7 +13,10 @@ from hearsay.checker.transactions.polygraph import execution_kernels, visibility
 from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
 
 COMPILED_FROM: Final = 200_000
-"""The number of array elements below which starting numba takes longer than the work itself."""
+"""Kernels are run compiled if they will visit at least this many array elements.
+
+For less work, plain Python is done before numba has started.
+"""
 
 _PLAIN: Final = SimpleNamespace(
     **{
@@ -29,10 +32,12 @@ _PLAIN: Final = SimpleNamespace(
 
 
 def engine(steps: int) -> Any:
-    """Return a namespace with the kernels of all modules, plain or compiled.
+    """Return a namespace with all kernels: compiled for a large job, plain Python for a small one.
+
+    Once the compiled kernels are loaded, they are used for small jobs too.
 
     Args:
-        steps: The approximate number of array elements that will be looked at.
+        steps: The size of the job: roughly how many array elements the kernels will visit.
     """
     if steps < COMPILED_FROM and not _compiled.cache_info().currsize:
         return _PLAIN

@@ -1,8 +1,8 @@
 """The loops over all micro-operations, which numba compiles for large histories.
 
-They are plain functions on arrays and numbers, so that a small history needs no compiler;
-``engine`` decides. They write into arrays that the caller made, and leave unused entries unchanged.
-No kernel calls another.
+They are plain functions on arrays and numbers, so that a small history needs no compiler; the
+function ``engine`` chooses between plain and compiled. They write into arrays that the caller made,
+and leave unused entries unchanged. No kernel calls another.
 
 Arrays are named as in ``hearsay.histories.txn_columns.TxnColumns``. A *version* is a value written
 to a key, and ``writer[v]`` is the micro-operation that wrote version v, or -1. ``problem[m]`` has a
@@ -35,7 +35,10 @@ INTERNAL: Final = 8
 FUTURE: Final = 16
 INCOMPATIBLE: Final = 32
 DISORDERED: Final = 64
-"""Bits of ``problem``: what is wrong with a micro-operation."""
+"""A transaction's appends appear in a list in another order than it made them.
+
+This and the constants above are bit flags, which say what is wrong with a micro-operation.
+"""
 
 WW: Final = 0
 WR: Final = 1
@@ -45,7 +48,11 @@ REALTIME: Final = 4
 """Kinds of edges: the dependencies write-write, write-read and read-write (Adya 1999), the order
 of a process, and that of real time."""
 ON: Final = 5
-"""An edge out of an auxiliary node, which continues the dependency that led there."""
+"""The kind of every edge that leaves an auxiliary node (a graph node that is no transaction).
+
+Auxiliary nodes let many dependencies share edges. The path A -rw-> auxiliary -ON-> B stands for one
+rw dependency from A to B.
+"""
 WW_INFERRED: Final = 6
 """A ww edge that is known only because the later writer had read the earlier version."""
 
@@ -150,10 +157,13 @@ def build_fans(
 ) -> tuple[int, int]:
     """Add auxiliary nodes that fan out to a slot's targets, for each slot with several targets.
 
-    A *slot* is a group of transactions in which every source precedes every target (see ``Fans``).
+    A *slot* is a group in which some transactions (*sources*) must precede others (*targets*): for
+    example, the readers of a version precede those that overwrote it. Auxiliary nodes save an edge
+    for every such pair.
+
     A source may also be a target, and must not get a path to itself. So each slot gets two rows of
-    nodes, interleaved from ``node_base[slot]`` on. Node j of the first row leads to target j and
-    all later targets; node j of the second row leads to target j and all earlier ones.
+    nodes. Node j of the first row leads to target j and all later targets; node j of the second row
+    leads to target j and all earlier ones. Their numbers are ``node_base[slot] + 2 * j + row``.
 
     Example: the targets are A, B and C. If B is also a source, it has an edge to node 2 of the
     first row, which leads to C, and an edge to node 0 of the second row, which leads to A.
@@ -199,10 +209,12 @@ def link_fans(
     kind: Array,
     edge_key: Array,
 ) -> int:
-    """Add edges from each source to all other targets of its slot; return the number of edges.
+    """Connect groups of transactions many-to-many, and return the new number of edges.
 
-    The targets of slot s are ``target_txn[target_start[s] .. target_start[s + 1]]``, ascending. If
-    a slot has several targets, the edges go to the auxiliary nodes made by ``build_fans``.
+    In each group (*slot*), every *source* must precede every *target* except itself: for example,
+    the readers of a version precede the transactions that overwrote it. The targets of slot s are
+    ``target_txn[target_start[s] : target_start[s + 1]]``, ascending. If there are several, the
+    edges go to the auxiliary nodes made by ``build_fans``.
     """
     for i in range(sources):
         slot = source_slot[i]
@@ -275,9 +287,9 @@ def link_realtime(
 ) -> tuple[int, int]:
     """Add edges from transactions that ended to those that began later, by way of auxiliary nodes.
 
-    The auxiliary nodes form a chain, with one node for each run of completions that no invocation
-    interrupts. So reachability equals real-time order, with at most three edges per transaction.
-    Return the numbers of edges and of nodes.
+    The auxiliary nodes form a timeline. Completions with no invocation between them share one node.
+    So a path leads from A to B exactly if A ended before B began, with at most three edges per
+    transaction. Return the numbers of edges and of nodes.
     """
     taken = 0
     current = -1

@@ -23,30 +23,38 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
 _NEAR_MAX: Final = 64
-"""Limits the candidates for a read to this many writes on each side of the likeliest one."""
+"""Limits the writes that are considered as the source of a read, if many wrote the same value.
+
+They are sorted by completion time, and this many are taken on each side of the likeliest one.
+"""
 
 _BEFORE_ALL: Final = -1
 """The pseudo-writer of the initial state, which a read of nil may have seen."""
 _UNDECIDED: Final = -2
 
 Decisions: TypeAlias = Mapping[int, int]
-"""Maps the number of a choice to the micro-operation that was chosen as the writer."""
+"""Guesses about which write a read saw, where several wrote the same value.
+
+The key is an index into ``Ambiguity.choices``; the value is the write (a micro-operation).
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Ambiguity:
-    """The values that reads saw and that several writes may have produced.
+    """The reads of values that were written more than once, and the writes they may have seen.
+
+    Each open question "which write was it?" is a *choice*. All reads of one list share their
+    choices, because they must agree on its order. The arrays ``place``, ``read`` and ``choice``
+    have one element for each time that a read saw such a value.
 
     Attributes:
         columns: The history.
         writer: The micro-operation that wrote each version, if only one did.
-        place: Shape (r,), the index in ``columns.seen`` of each such value that a read saw.
-        read: Shape (r,), the micro-operation that read each of these values.
-        choice: Shape (r,), the index in ``choices`` of the candidate writers of each value. All
-            reads of a list share their choices, because they must agree on the order of its
-            elements.
-        choices: The candidate writes (micro-operations) of each choice, the likeliest first.
-        is_complete: True if ``choices`` has all possible writers.
+        place: The index of the value in ``columns.seen``.
+        read: The micro-operation that read the value.
+        choice: The number of the choice that decides who wrote the value.
+        choices: The candidate writes (micro-operations) for each choice, the likeliest first.
+        is_complete: True if no possible writer was left out of ``choices``.
         lists: True if the writes are appends.
     """
 
@@ -60,10 +68,11 @@ class Ambiguity:
     lists: bool
 
     def search(self, holds: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
-        """Extend ``decided`` to all choices so that ``holds`` is true; return None if impossible.
+        """Guess which write each ambiguous read saw, such that the test ``holds`` passes.
 
-        Try the likeliest writers first. If ``holds`` rejects them, find the first choice that makes
-        it fail, and try each writer for that choice.
+        ``decided`` has the guesses that are already fixed. Return them with all others added, or
+        None if no combination passes. The likeliest writes are tried first. If they fail, the first
+        guess that causes the failure is found, and each alternative for it is tried.
         """
         rest: list[tuple[int, int]] = []
         used = set(decided.values())
@@ -86,9 +95,10 @@ class Ambiguity:
         return None
 
     def _available(self, at: int, used: set[int]) -> tuple[int, ...]:
-        """Return the candidate writes for choice ``at``.
+        """Return the writes that may still be guessed for the ambiguous value ``choices[at]``.
 
-        For lists, appends in ``used`` are skipped; if none remains, only the likeliest is returned.
+        An append appears in a list only once, so appends in ``used`` are skipped. If that leaves
+        nothing, the likeliest append is returned although it is used.
         """
         writers = self.choices[at]
         return (
@@ -96,9 +106,9 @@ class Ambiguity:
         )
 
     def resolved(self, decided: Decisions) -> TxnColumns:
-        """Return a copy of the history in which each read saw the write that ``decided`` chose.
+        """Return a copy of the history in which each ambiguous read saw the write guessed for it.
 
-        Every write gets a version of its own. Reads whose choice is undecided are left out.
+        Every write gets a version of its own. Reads without a guess in ``decided`` are left out.
         """
         columns = self.columns
         made = np.flatnonzero(columns.f == WRITE)
@@ -161,7 +171,11 @@ def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Amb
 
 
 def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -> tuple[int, ...]:
-    """Return the appends that may be the ``nth`` occurrence of their value, the likeliest first."""
+    """Return the appends that may have put the ``nth`` copy of a repeated value into a list.
+
+    ``made`` has all appends of that value, as indices of micro-operations. The result has the
+    likeliest first.
+    """
     appends = np.array(made)
     failed_last = appends[np.argsort(columns.outcome[txn_of[appends]] == FAILED, kind="stable")]
     nearest = np.argsort(np.abs(np.arange(len(made)) - nth), kind="stable")
@@ -171,8 +185,8 @@ def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -
 def _writers(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) -> tuple[int, ...]:
     """Return the writes that a read may have seen, the likeliest first.
 
-    A transaction that had already written the value itself saw its own write. Otherwise the
-    likeliest write is the one that was completed closest to the end of the read.
+    If the reader's own transaction wrote the value earlier, that write is the only candidate.
+    Otherwise the likeliest write is the one that was completed closest to the end of the read.
     """
     own = txn_of[read]
     for m in reversed(range(int(columns.offset[own]), read)):

@@ -1,7 +1,10 @@
 """Find broken session guarantees (Terry et al. 1994); a session is a process.
 
-The version order of a list shows how far each process had read and written it. Only transactions on
-cycles need to be examined, because a broken guarantee forms a cycle with the order of its process.
+For each process and list, the check tracks how much of the list the process has read, and where its
+own appends landed. A later transaction of that process must not fall behind either position.
+
+Every violation also shows up as a cycle in the dependency graph, so transactions that lie on no
+cycle can be skipped.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ _NOBODY = -1
 
 @dataclass(slots=True)
 class _Session:
-    """The furthest that one process has read and appended in the list of one key.
+    """The positions in one list up to which one process has read and appended so far.
 
     ``read`` is the length of the longest list that the process read, and ``written`` the highest
     position of an element that it appended. ``read_by`` and ``written_by`` are the transactions
@@ -33,11 +36,11 @@ class _Session:
 
 
 def broken_guarantees(inferred: Inferred, words: Words, rows: Iterable[int]) -> Iterator[Finding]:
-    """Yield the first violation of each guarantee by each process on each key.
+    """Yield the first violation of each session guarantee by each process on each key.
 
     Args:
         inferred: A history of lists.
-        words: Describes its transactions.
+        words: The helper that describes transactions in text.
         rows: The transactions to examine, in ascending order.
 
     Cost: linear in the micro-operations of ``rows``.
@@ -79,7 +82,7 @@ def _violations(
     places = [place if place >= 0 else last for place in inferred.position[once].tolist()]
     for length in lengths:
         if length < session.read:
-            what = f"which saw less of {name} than T1 had"
+            what = f"which read a shorter list from {name} than T1 did"
             yield "monotonic-reads", session.read_by, what
         if length <= session.written:
             what = f"which did not see what T1 had appended to {name}"
@@ -89,7 +92,7 @@ def _violations(
             what = f"whose append to {name} comes before that of T1"
             yield "monotonic-writes", session.written_by, what
         if place < session.read:
-            what = f"whose append to {name} comes before what T1 had read"
+            what = f"whose append to {name} lies within the part of the list that T1 had read"
             yield "writes-follow-reads", session.read_by, what
     if lengths and max(lengths) > session.read:
         session.read, session.read_by = max(lengths), row

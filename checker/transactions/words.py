@@ -16,9 +16,9 @@ from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 _LIST_SHOWN: Final = 12
 """At most this many elements of a list are shown; earlier ones are cut off."""
 _STEPS_SHOWN: Final = 5
-"""A transaction with more micro-operations is abridged to those on the relevant keys."""
+"""A transaction with more than this many steps is shown with only those on the relevant keys."""
 
-_ASSUMED: Final = " (by the order assumed for each key)"
+_ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 
 
 class Words:
@@ -82,9 +82,10 @@ class Words:
         return describe_value(self._columns.values[version])
 
     def seen(self, m: int, up_to: int | None = None) -> str:
-        """Describe what a read saw: ``[1 2]``, ``3``, ``nil``.
+        """Describe what the read with micro-operation index ``m`` saw: ``[1 2]``, ``3``, ``nil``.
 
-        Cut a list two elements after the version ``up_to``, and show only the end of a long list.
+        ``up_to`` is the version number of a list element of interest; at most two elements after it
+        are shown. A long list also loses its beginning: ``[... 7 8 9 ...]``.
         """
         columns = self._columns
         versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]].tolist()
@@ -99,11 +100,14 @@ class Words:
         return f"[{' '.join(before + shown + after)}]"
 
     def length(self, m: int) -> int:
-        """Return how many versions a read saw."""
+        """Return the length of the list that micro-operation ``m`` read (0 or 1 for a register)."""
         return int(self._columns.seen_offset[m + 1] - self._columns.seen_offset[m])
 
     def last_seen(self, m: int) -> int:
-        """Return the last version that a read saw, or -1."""
+        """Return the version that micro-operation ``m`` read; for a list, its last element.
+
+        Return -1 if the read saw nil or an empty list.
+        """
         start, end = self._columns.seen_offset[m], self._columns.seen_offset[m + 1]
         return int(self._columns.seen[end - 1]) if end > start else -1
 
@@ -147,7 +151,7 @@ class Words:
         return " and then ".join(said)
 
     def reads(self, row: int, key: int) -> list[int]:
-        """Return transaction ``row``'s reads of ``key`` that precede its first write to it."""
+        """Return the micro-operations in which a transaction read ``key`` before writing it."""
         columns, external = self._columns, self._inferred.external
         return [m for m in self.micro_of(row) if external[m] and columns.key[m] == key]
 
@@ -157,7 +161,10 @@ class Words:
         return [m for m in self.micro_of(row) if columns.f[m] == READ and columns.key[m] == key]
 
     def dependency(self, step: Step, names: Sequence[str]) -> str:
-        """Explain in one sentence why the first of ``names`` comes before the second."""
+        """Explain one edge of a cycle in a sentence: ``T1 came before T2: ...``.
+
+        ``names`` has the labels for the earlier and the later transaction.
+        """
         one, other = names
         begin = f"{one} came before {other}: "
         if step.kind in (WW, WW_INFERRED):
@@ -192,15 +199,15 @@ class Words:
                 key=lambda v: int(self._inferred.position[v]),
             )
             return (
-                f"{other} appended {self.value(seen[0])} to {key} after the "
-                f"{self.value(before)} of {one}, as {self._witness(step.key, seen[0])} shows"
+                f"{other} appended {self.value(seen[0])} to {key} after {one} appended "
+                f"{self.value(before)}, as {self._witness(step.key, seen[0])} shows"
             )
         seen = [self.last_seen(m) for m in self.every_read(step.dst, step.key)]
         version = next((v for v in earlier if v in seen), earlier[-1])
         read = ", after reading it"
         return (
-            f"{other} replaced the {self.value(version)} that {one} wrote to {key} by "
-            f"{self.value(later[-1])}"
+            f"{other} wrote {self.value(later[-1])} to {key} over the {self.value(version)} "
+            f"that {one} wrote"
             f"{read if self._has_read(step.dst, step.key, version) else _ASSUMED}"
         )
 
@@ -213,9 +220,9 @@ class Words:
                 whose = f"which {one} wrote"
                 if self._lists:
                     last = "last element" if version == self.last_seen(m) else self.value(version)
-                    whose = f"whose {last} {one} appended"
+                    whose = f"whose {last} was appended by {one}"
                 return f"{other} read {self.key(step.key)} -> {self.seen(m)}, {whose}"
-        raise AssertionError(f"no read shows {step}")
+        raise AssertionError(f"no read justifies the wr edge {step}")
 
     def missed(self, step: Step, one: str, other: str) -> tuple[str, str]:
         """Return two phrases for an rw edge: which write the read missed, and how that is known.
@@ -244,7 +251,7 @@ class Words:
                 if self._has_read(step.dst, step.key, version):
                     return what, f" after reading that {self.value(version)}"
                 return what, f" later{_ASSUMED}"
-        raise AssertionError(f"no read misses {step}")
+        raise AssertionError(f"no read justifies the rw edge {step}")
 
     def _witness(self, key: int, version: int) -> str:
         m = int(self._inferred.longest[key])

@@ -34,7 +34,11 @@ def on_files(files: Any, config: Any) -> Any:
 
 
 def on_page_markdown(markdown: str, **_: Any) -> str:
-    """Link to reports instead of histories, and show source files instead of links to them."""
+    """Rewrite two kinds of links in a page of the documentation.
+
+    A link to a recorded history is pointed at its HTML report. A link "The source of ..." is
+    replaced by the code itself.
+    """
     return _SOURCE.sub(
         lambda link: f"```python\n{(PAGES / link['path']).read_text(encoding='utf-8')}```",
         markdown.replace(".jsonl.gz)", ".jsonl.gz.html)"),

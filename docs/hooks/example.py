@@ -1,7 +1,6 @@
-"""An mkdocs hook that puts the report on the site to which the picture of a report links.
+"""An mkdocs hook that publishes an example report, and links its screenshot in the docs to it.
 
-``python docs/hooks/example.py`` takes the picture, ``docs/report.png``, of the same report. That
-needs Chromium.
+``python docs/hooks/example.py`` renews the screenshot, ``docs/report.png``. That needs Chromium.
 """
 
 from __future__ import annotations
@@ -54,19 +53,19 @@ def example_report() -> str:
 
 
 def on_files(files: Any, config: Any) -> Any:
-    """Add the report to the files of the site."""
+    """Add the report of the example run to the files of the documentation site."""
     files.append(File.generated(config, PAGE, content=example_report()))
     return files
 
 
 def on_page_markdown(markdown: str, **_: Any) -> str:
-    """Make the picture a link to the report."""
+    """Turn the screenshot ``report.png`` in a page into a link to the full example report."""
     picture = f"![A report]({PICTURE.name})"
     return markdown.replace(picture, f"[{picture}]({PAGE})")
 
 
 def take_picture() -> None:
-    """Write the upper part of the report as a picture."""
+    """Write a screenshot of the top of the example report to ``docs/report.png``."""
     from playwright.sync_api import sync_playwright  # noqa: PLC0415  The site needs no browser.
 
     with TemporaryDirectory() as folder, sync_playwright() as playwright:

@@ -1,4 +1,4 @@
-"""An mkdocs hook that turns links to files that are not on the site into their plain names."""
+"""An mkdocs hook: a link to a file outside ``docs/`` would be dead, so it becomes plain text."""
 
 import re
 from typing import Any

@@ -39,7 +39,7 @@ class Store:
                     self.put(request["key"], request["new"])
                 return {"value": held}
             case unknown:
-                return {"error": f"no request is called {unknown!r}"}
+                return {"error": f"unknown function {unknown!r}"}
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while line := await reader.readline():
@@ -47,7 +47,7 @@ class Store:
         writer.close()
 
     async def flush_now_and_then(self) -> None:
-        """A disk is slow, so many writes go to it at once."""
+        """Write the buffered log to its file periodically: one batch is faster than many writes."""
         while True:
             await asyncio.sleep(FLUSH_INTERVAL_S)
             self.log.flush()

@@ -1,4 +1,4 @@
-"""The store as Hearsay sees it: how to start it, how to ask it."""
+"""Tell Hearsay how to start the example key-value store (``server.py``) and how to call it."""
 
 import asyncio
 import json

@@ -47,7 +47,7 @@ class Workers(Protocol):
         """Return the number of items that can be performed in parallel."""
 
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
-        """Perform the items, and yield (item, record) as each one finishes.
+        """Run the work items on the workers, and yield (item, result) as each one finishes.
 
         ``items`` is consumed lazily, because earlier results may change which items remain.
         """
@@ -161,7 +161,11 @@ class Conductor:
         return [Watch(bug=self.spec.canary)]
 
     def _runs(self, waiting: Iterable[Task]) -> Iterator[Item]:
-        """Yield the runs lazily, because each new failure reduces the time left for runs."""
+        """Yield a work item for each waiting run that still fits into the campaign's time.
+
+        Time is reserved for shrinking and repeating failures, and that reserve grows as failures
+        are found. So each run is considered only when a worker asks for it.
+        """
         for task in waiting:
             if self._fits(self._expected(Run(task=task)) + self._kept_back()):
                 yield Run(task=task)
@@ -208,7 +212,7 @@ class Conductor:
         return min(self.spec.budget.seconds * KEPT_BACK, needed / self._workers.count)
 
     def _failures(self) -> Findings:
-        """Return the first hundred failures: enough to estimate how many groups there will be."""
+        """Return the first hundred invalid runs: enough to estimate the number of causes."""
         failing = {n: ran for n, ran in self.findings.ran.items() if ran.verdict == "invalid"}
         return Findings(ran=dict(list(failing.items())[:100]))
 
@@ -223,7 +227,7 @@ class Conductor:
 
 
 def sweep(store: Path, campaign: str, findings: Findings) -> int:
-    """Delete the campaign's runs that no record refers to, and return how many there were.
+    """Delete the campaign's stored runs that its results do not mention; return how many.
 
     These runs were interrupted, or are duplicates.  Call this only when no worker is running.
     """

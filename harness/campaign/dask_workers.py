@@ -76,11 +76,11 @@ class DaskWorkers:
         return max(1, sum(threads.values()))
 
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
-        """Perform the items, as ``Workers.spread`` says.
+        """Run the work items on the Dask workers, and yield (item, result) as each one finishes.
 
         Raises:
-            EnvironmentFailure: A worker cannot perform anything, perhaps because it does not see
-                the store.
+            EnvironmentFailure: A worker cannot work at all, for example because the directory of
+                the run store is missing on its machine.
         """
         waiting, handed = iter(items), dict[Any, Item]()
         self._hand_out(waiting, handed)

@@ -21,7 +21,8 @@ class Signature:
 
     Attributes:
         finding: "checker: kind", or the verdict and its cause if no violation was proven.
-        shape: Kinds of the faults that suffice, in order of time; ``None`` if that is unknown.
+        shape: The kinds of faults that are enough to reproduce the failure, in order of time;
+            ``None`` if that is unknown.
     """
 
     finding: str
@@ -37,7 +38,10 @@ class Signature:
 
 @dataclass(slots=True, kw_only=True)
 class Group:
-    """Failures with one signature.  The first member is the one that is shrunk and run again."""
+    """Failed runs that probably have the same cause: the same anomaly, after the same faults.
+
+    The first member is the one that is shrunk and run again.
+    """
 
     finding: str
     members: list[Ran] = field(default_factory=list)
@@ -66,10 +70,10 @@ class Group:
         return sum(self.finding in one.found for one in self.again)
 
     def takes(self, failure: Ran) -> bool:
-        """Return whether ``failure``, which has the same finding, belongs to this group.
+        """Return whether a failed run with this group's kind of anomaly belongs to the group.
 
-        It does if it suffered every kind of fault that the first member needs to fail.  Until that
-        member has been shrunk, those faults are unknown, and every failure is accepted.
+        Shrinking the first member shows which kinds of faults cause its failure. The run belongs
+        here if it suffered all of them. Until that member has been shrunk, every run is accepted.
         """
         if not self.proven or self.shrunk is None:
             return True
@@ -98,10 +102,10 @@ def grouped(findings: Findings) -> list[Group]:
 
 
 def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
-    """Return the failures to shrink next, at most one for each finding.
+    """Return the failed runs to shrink next, at most one for each checker and kind of anomaly.
 
-    The result of shrinking one failure decides whether others with the same finding still need to
-    be shrunk.
+    The result of shrinking one run decides whether others with the same anomaly still need to be
+    shrunk.
     """
     proven = [group for group in groups if group.proven]
     room = groups_max - sum(group.shrunk is not None for group in proven)
@@ -115,9 +119,9 @@ def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
 def to_run_again(
     groups: Iterable[Group], tasks: Mapping[int, Task], reruns: int
 ) -> list[tuple[Ran, int]]:
-    """Return the reruns still due, as (failure, attempt number), for one live run per group.
+    """Return the repetitions of failed runs that are still due, as (run, attempt number).
 
-    Simulated runs are not repeated: they are deterministic, which shrinking verifies.
+    Only the first live run of each group is repeated. A simulated run would give the same result.
     """
     chosen: list[tuple[Ran, int]] = []
     for group in groups:

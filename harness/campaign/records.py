@@ -125,8 +125,9 @@ CODES: Final = {
 class CampaignRecord(Struct, frozen=True, kw_only=True):
     """The contents of ``campaign.json``.
 
-    ``text`` is the campaign file's content, and ``first_fresh`` the first seed of each matrix that
-    asks for ``Fresh`` seeds.  ``spec`` and ``first_fresh`` determine all tasks.
+    ``text`` is the campaign file's content, and ``spec`` its parsed form. ``first_fresh`` is a
+    random seed, drawn once: wherever the file says ``seeds = {fresh = N}``, the N seeds count up
+    from it. ``spec`` and ``first_fresh`` determine all runs of the campaign.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -293,5 +294,5 @@ def read_campaign(path: Path) -> CampaignRecord:
 
 
 def undone(tasks: Iterable[Task], findings: Findings) -> list[Task]:
-    """Return the tasks without a result, in their order."""
+    """Return the planned runs that have no result yet, in the order given."""
     return [task for task in tasks if task.number not in findings.ran]

@@ -49,16 +49,19 @@ _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
 
 class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A request for ``fresh`` seeds, drawn anew for each campaign but kept when it is resumed."""
+    """The setting ``seeds = {fresh = N}``: use N new seeds each time the campaign is started.
+
+    A campaign that is resumed keeps its seeds.
+    """
 
     fresh: int
 
 
 def _one_or_several(kind: Any) -> Any:
-    """Return the type of a matrix field: one value of the type ``kind``, or a tuple of them.
+    """Return the type of an option in a ``[[matrix]]`` table: one ``kind``, or a tuple of them.
 
-    If ``kind`` is a list (of "NAME=VALUE"), the whole list is one value; a string or a TOML table
-    is accepted in its place.
+    Some options are lists already, of "NAME=VALUE" strings. Such a list counts as a single value,
+    and may also be written as one string or as a TOML table.
     """
     return kind | str | dict[str, Any] if get_origin(kind) is list else kind | tuple[kind, ...]
 
@@ -146,9 +149,10 @@ def read_spec(path: Path) -> tuple[Spec, str]:
 def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
     """Return all runs in the order in which to make them.
 
-    The matrices are interleaved, so that all unfinished ones get the same share of the time.  In
-    each matrix, every combination gets its first seed before any gets its second.  So a campaign
-    that runs out of time has tried as many combinations as possible.
+    Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
+    interleaved, so that all unfinished ones get the same share of the time. Within a set, every
+    combination of options gets its first seed before any gets its second. So a campaign that runs
+    out of time has tried as many combinations as possible.
 
     Args:
         first_fresh: The first seed for a matrix that asks for fresh seeds.
@@ -220,9 +224,9 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
 def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
     if isinstance(seeds, Fresh):
         if seeds.fresh < 1:
-            yield f"needs at least 1 fresh seed, not {seeds.fresh}"
+            yield f"'fresh' must be at least 1, not {seeds.fresh}"
         elif seeds.fresh > TASKS_MAX:
-            yield f"{seeds.fresh} fresh seeds are more than {TASKS_MAX:,}"
+            yield f"'fresh' must be at most {TASKS_MAX:,}, not {seeds.fresh}"
         return
     try:
         seeds_of(seeds)

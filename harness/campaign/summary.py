@@ -51,7 +51,8 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     Attributes:
         signature: The way in which they failed, in words.
         finding: "checker: kind".
-        shape: Kinds of the faults that suffice, in order of time; ``None`` if that is unknown.
+        shape: The kinds of faults that are enough to reproduce the failure, in order of time;
+            ``None`` if that is unknown.
         size: The number of failures; ``members`` lists some of them.
         failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
             same way ``failed_again`` times.
@@ -119,7 +120,7 @@ class Summary(Struct, frozen=True, kw_only=True):
 
     @property
     def missed(self) -> tuple[str, ...]:
-        """Return the kinds of run ("live", "simulated") that were planned but not made at all."""
+        """Return "live" and/or "simulated" if such runs were planned, but not one was made."""
         return _missed(self.table)
 
 
@@ -166,10 +167,10 @@ def summarize(
 def _code(
     record: CampaignRecord, findings: Findings, ending: Ending, table: Iterable[Cell]
 ) -> ExitCode:
-    """Return the worst exit code of all runs.
+    """Return the exit code of the campaign: the worst code of all its runs.
 
-    It is inconclusive at best if the campaign was interrupted, if it made none of its live or none
-    of its simulated runs, or if the canary was not caught.
+    A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
+    valid if it planned live runs and made none, or likewise simulated runs.
     """
     codes = [ran.code for ran in findings.ran.values()]
     if ending is Ending.INTERRUPTED or _missed(table):

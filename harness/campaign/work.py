@@ -46,7 +46,8 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
 
     Attributes:
         store: The run store, a directory that all workers see under this path.
-        keep: The runs that stay there; see ``Spec``.
+        keep: "all" to keep every run in the store, or "failures" to keep only runs that are not
+            valid.
     """
 
     store: str
@@ -56,20 +57,20 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
 
 
 class Run(Struct, frozen=True, kw_only=True, tag=True):
-    """An item that runs a task."""
+    """A job for a campaign worker: make and judge the run that ``task`` describes."""
 
     task: Task
 
 
 class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
-    """An item that repeats a task that failed."""
+    """A job for a campaign worker: repeat a failed run, to see whether it fails again."""
 
     task: Task
     attempt: int
 
 
 class Shrink(Struct, frozen=True, kw_only=True, tag=True):
-    """An item that shrinks a failed run to the fewest steps that still produce ``finding``.
+    """A job for a campaign worker: shrink a failed run, keeping the anomaly named ``finding``.
 
     ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
     has left, or ``None`` if it has no limit.
@@ -82,7 +83,7 @@ class Shrink(Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Watch(Struct, frozen=True, kw_only=True, tag=True):
-    """An item that runs nodes with a known bug, the canary, until a checker notices it."""
+    """A job for a campaign worker: run the canary (a known bug) until a checker notices it."""
 
     bug: str
 
@@ -91,10 +92,12 @@ Item: TypeAlias = Run | RunAgain | Shrink | Watch
 
 
 def perform(place: WorkerSettings, item: Item) -> Record:
-    """Perform an item and return its record; an error during a run becomes that run's result.
+    """Do one job of a campaign (a run, rerun, shrink or canary), and return its result.
+
+    An error during the job becomes part of the result.
 
     Raises:
-        EnvironmentFailure: The store cannot be used from here at all.
+        EnvironmentFailure: This worker cannot find the campaign in the run store.
     """
     if not (_store(place).root / CAMPAIGNS / place.campaign / "campaign.json").is_file():
         raise EnvironmentFailure(

@@ -73,7 +73,7 @@ def _statistics_line(analysis: Analysis) -> str:
     """Return the counts of operations and faults, and the longest outage if any, in one line."""
     counts = analysis.stats.counts
     outage = max((window.length for window in analysis.stats.unavailable), default=0)
-    unanswered = f"; up to {outage / 1e9:.1f} s without an answer" if outage else ""
+    unanswered = f"; longest outage {outage / 1e9:.1f} s" if outage else ""
     faults = counted(len(analysis.history.suffered), "fault")
     return (
         f"{counted(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"

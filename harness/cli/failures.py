@@ -37,7 +37,8 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
         case _:
             problem = f"{type(error).__name__}: {text}" if text else type(error).__name__
             line = f"hearsay: a bug in Hearsay, so there is no verdict: {problem}"
-            return f"{line}; please report it with {_keep_traceback(error)}", ExitCode.ENVIRONMENT
+            line += f"; please report it, and attach the traceback: {_keep_traceback(error)}"
+            return line, ExitCode.ENVIRONMENT
 
 
 def _keep_traceback(error: BaseException) -> str:

@@ -14,8 +14,8 @@ _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 def interrupted_once() -> Iterator[None]:
     """Raise ``KeyboardInterrupt`` at the first SIGINT or SIGTERM, and ignore later ones.
 
-    Tools that stop a whole process group send the signal twice, and the second signal must not
-    interrupt the report of what was done.
+    A signal may arrive twice: sent to this process, and again to its whole process group. The
+    second must not interrupt the command while it prints its results so far.
     """
 
     def interrupt(*_: object) -> None:

@@ -69,8 +69,8 @@ def _options(
 def main() -> None:
     """Run a command and end the process with its exit code.
 
-    Every command ends here. Exit codes 0 and 1 are verdicts, so anything else that ends a command
-    must have another code.
+    Every command ends here. Exit codes 0 and 1 mean "valid" and "invalid", so a crash or an
+    interruption must exit with another code.
     """
     # Our faults break connections all the time: what gRPC logs about that is noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")

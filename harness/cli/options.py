@@ -39,13 +39,13 @@ ConditionOption = Annotated[
     str | None,
     typer.Option(
         help="Consistency condition to check: linearizable, sequential, regular, safe, "
-        "monotonic-reads or bounded-staleness.  [linearizable]",
+        "monotonic-reads or bounded-staleness.  [default: linearizable]",
         autocompletion=OF_OPTIONS["condition"],
     ),
 ]
 JobsOption = Annotated[int, typer.Option(help="Number of processes; 0: one for each core.")]
 CheckJobsOption = Annotated[
-    int, typer.Option(help="Number of keys to search in parallel when the search is slow.")
+    int, typer.Option(help="Number of keys to check in parallel, if their checks are slow.")
 ]
 StalenessOption = Annotated[
     float | None,
@@ -70,8 +70,8 @@ RenameOption = Annotated[
     list[str] | None,
     typer.Option(
         metavar="NAME=NAME",
-        help="Treat one function of the file as another: broadcast=add reads each broadcast as an "
-        "add; may be given again.",
+        help="Rename calls while reading the file: broadcast=add turns each broadcast into an "
+        "add. Can be given several times.",
     ),
 ]
 FormatOption = Annotated[
@@ -86,7 +86,7 @@ FormatOption = Annotated[
 WorkloadOption = Annotated[
     str | None,
     typer.Option(
-        help="Check the file as this workload is checked: append, bank, set-full, kafka ... "
+        help="Workload whose checkers judge the file: append, bank, set-full, kafka ... "
         "('hearsay workloads' lists them; names of other tools, such as rw-register, work, too).",
         autocompletion=complete_workload,
     ),
@@ -94,8 +94,8 @@ WorkloadOption = Annotated[
 ConsistencyOption = Annotated[
     list[str] | None,
     typer.Option(
-        help="Consistency model that transactions must satisfy; may be given again. "
-        "[strict-serializable]",
+        help="Consistency model that transactions must satisfy. Can be given several times. "
+        "[default: strict-serializable]",
         autocompletion=OF_OPTIONS["consistency-model"],
     ),
 ]
@@ -126,8 +126,8 @@ AroundOption = Annotated[
     str | None,
     typer.Option(
         metavar="OP|failure",
-        help="Show what happened around the operation with this number, or around the run's "
-        "failure. Without other filters, the default is the failure.",
+        help="Show only what happened around one operation (give its number) or around the run's "
+        "failure (give 'failure'). 'failure' is assumed if you give no filter at all.",
     ),
 ]
 WithinOption = Annotated[
@@ -144,7 +144,9 @@ PruneOption = Annotated[
 ]
 KeepOption = Annotated[
     int | None,
-    typer.Option(help="Keep this many of the latest selected runs when pruning. [10]"),
+    typer.Option(
+        help="Number of runs that --prune keeps: the latest that match the filters. [default: 10]"
+    ),
 ]
 UnderOption = Annotated[
     float | None,

@@ -19,7 +19,7 @@ def list_bugs(console: Console) -> ExitCode:
 
 
 def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
-    """Return (text, rich style) for printing ``verdict``; ``said`` is the verdict's sentence.
+    """Return (text, rich style) for printing ``verdict``, which ``said`` sums up in one line.
 
     A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
     says what triggers the bug, and has the colour of an inconclusive verdict.
@@ -30,11 +30,14 @@ def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
 
 
 def unseen(bug: str, where: str = "this run") -> str:
-    """Return a message that a planted bug was not detected in ``where``, and what triggers it."""
+    """Return a message that a planted bug was not detected, and what triggers the bug.
+
+    ``where`` names the runs that missed it, such as "any of these runs".
+    """
     mutant = CATALOGUE[bug]
     needs = mutant.told("Needs") or ", ".join(need.value for need in mutant.needs)
     nodes = f", in a cluster of at least {mutant.nodes_min} nodes" if mutant.nodes_min > 3 else ""
     return (
-        f"The planted bug {bug} did not show in {where}. It needs {needs or 'luck'}{nodes};"
-        f" 'hearsay zoo {bug}' makes runs until it shows."
+        f"The planted bug {bug} was not detected in {where}. It needs {needs or 'luck'}{nodes};"
+        f" 'hearsay zoo {bug}' makes runs until the bug is caught."
     )

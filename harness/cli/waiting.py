@@ -10,7 +10,7 @@ from threading import Timer
 from typing import Final, Protocol
 
 PATIENCE_S: Final = 1.0
-"""Seconds before the bar appears; shorter work needs none."""
+"""Seconds before the progress bar appears; shorter work needs none."""
 
 
 class Waiting(Protocol):

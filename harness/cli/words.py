@@ -45,8 +45,10 @@ SCREEN_ROWS: Final = 25
 class _Room(NamedTuple):
     """Size limits for the summary of a violation.
 
-    ``sentence`` and ``line`` are the terminal rows allowed for one sentence and for one line of the
-    proof; ``lines`` is the number of lines of the proof.
+    Attributes:
+        sentence: The most terminal rows that one sentence may wrap to.
+        line: The most terminal rows that one item of the proof may wrap to.
+        lines: The most items of the proof to show.
     """
 
     sentence: int
@@ -55,7 +57,10 @@ class _Room(NamedTuple):
 
 
 _ROOMS: Final = (_Room(4, 3, 6), _Room(3, 2, 6), _Room(3, 2, 4), _Room(2, 1, 4), _Room(1, 1, 3))
-"""Limits from loosest to tightest; ``failure_lines`` uses the first at which its output fits."""
+"""Size limits for a violation's summary, from loosest to tightest; ``_Room`` explains the numbers.
+
+``failure_lines`` tries them in turn until the summary fits on the screen.
+"""
 
 
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
@@ -69,11 +74,11 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
 
 
 def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterator[str]:
-    """Yield a line for each planned fault that took no effect, with the reason."""
+    """Yield a line for each planned fault that had no effect, with the reason."""
     vain = [fault.story for fault in fates(events) if fault.effect is False]
     yield from (f"  {shortened(story, _WIDTH_MAX)}" for story in vain[:shown_max])
     if len(vain) > shown_max:
-        yield f"  ... and {counted(len(vain) - shown_max, 'more fault')} took no effect"
+        yield f"  ... and {counted(len(vain) - shown_max, 'more fault')} had no effect"
 
 
 def rows_of(lines: Iterable[str], width: int) -> int:
@@ -205,7 +210,7 @@ def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
     left_out = len(details) - 2 * half
     if left_out <= 1:
         return details
-    return (*details[:half], f"... {left_out} more lines, then", *details[-half:])
+    return (*details[:half], f"... {left_out} lines left out ...", *details[-half:])
 
 
 def _names_operations(details: Sequence[str]) -> bool:
@@ -229,7 +234,7 @@ def _evidence_lines(
 
 
 def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
-    """Cut the middle out of a long line: its end is kept, because it holds the times."""
+    """Cut the middle out of a long line; keep the end, where an operation's times are printed."""
     if len(line) <= width_max:
         return line
     end = min(55, width_max // 2)

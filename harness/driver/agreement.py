@@ -89,5 +89,5 @@ def rest(status: Status) -> str:
     last = status.last
     return (
         f"{status.leader} leads term {status.term}; all nodes have applied all {last.index:,}"
-        f" entries, the last of term {last.term}"
+        f" entries, of which the last is from term {last.term}"
     )

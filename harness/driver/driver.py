@@ -8,10 +8,10 @@ Laws:
 1.  An invocation is journaled before it is dispatched and never dated too late; a
     completion is never dated too early.  So a recorded interval contains the real one.
 2.  Completions are taken (``completed``) before new calls are made (``poll``).
-3.  A process has at most one call in flight.  An indeterminate completion retires
-    it, and so does every ``reconnect_ops``-th ok or failed one of its worker (one of the
-    ``concurrency`` parallel callers).  The worker goes on as process + concurrency, at the
-    same node, with a fresh client.  Every client opened is closed.
+3.  A process has at most one call in flight.  Each of the ``concurrency`` workers acts as one
+    process at a time.  It retires its process p after an indeterminate call, or after
+    ``reconnect_ops`` ok or failed calls.  It then becomes process p + ``concurrency``, with a fresh
+    client at the same node.  Every client opened is closed.
 4.  A call that has not returned after ``operation_timeout`` is indeterminate, and
     what it returns later is ignored.
 5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
@@ -87,7 +87,7 @@ from hearsay.workloads.generators.base import (
 from hearsay.workloads.generators.draws import redrawn
 
 RETRY_INTERVAL: Final = Nanos(100_000_000)
-"""Time between two probes of connectivity, and between two calls that test for recovery."""
+"""Time between attempts, after healing, to reach all nodes and to get a call answered."""
 
 PATIENCE: Final = Nanos(20_000_000_000)
 """The default time limit for each of: recovery, the final reads, and settling."""
@@ -96,7 +96,7 @@ ANSWER_MARGIN: Final = Nanos(5_000_000_000)
 """Extra time after the deadline of ``AwaitSettled``, for one last check and its result."""
 
 LATE_MAX: Final = Nanos(2_000_000_000)
-"""A fault without a duration is skipped if it is this many nanoseconds late, or more."""
+"""A fault without a duration is skipped if it is at least this many ns behind its schedule."""
 
 CALLS_REMEMBERED: Final = 10_000
 """The number of recent calls that the driver keeps, to derive the final reads from them."""
@@ -108,7 +108,7 @@ class DriverOptions:
 
     Attributes:
         concurrency: The number of workers, and so the largest number of calls in flight.
-        nodes_count: The clients of worker w first contact node w modulo this number.
+        nodes_count: The number of nodes. Worker w first contacts node ``w % nodes_count``.
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
@@ -146,7 +146,7 @@ class Phase(Enum):
     DRAINING = "waiting for the calls in flight"
     HEALING = "healing"
     PROBING = "probing connectivity"
-    RECOVERING = "waiting for a success"
+    RECOVERING = "waiting for a call to succeed"
     FINAL = "final reads"
     SETTLING = "waiting for the nodes to agree"
     ENDING = "ending"
@@ -154,7 +154,7 @@ class Phase(Enum):
 
 
 class Driver:
-    """The state machine of one run.  The docstring of this module states its laws."""
+    """The state machine of one run.  The module's docstring lists its guarantees ("laws")."""
 
     def __init__(
         self,
@@ -166,7 +166,7 @@ class Driver:
         """Prepare a run.
 
         Args:
-            final_generator: As in ``Workload``: makes the final reads from the latest calls.
+            final_generator: Builds the generator of final reads, given the run's recent calls.
             faults: In the order in which they begin.
         """
         assert all(a.at <= b.at for a, b in pairwise(faults)), faults
@@ -239,7 +239,7 @@ class Driver:
         return self._taken()
 
     def completed(self, process: ProcessId, outcome: Outcome, now: Nanos) -> tuple[Effect, ...]:
-        """Record the outcome of a call; after the call's timeout it is discarded (law 4)."""
+        """Record the outcome of a call; if the call has timed out, it stays indeterminate."""
         self._advance(now)
         waiting = self._in_flight.get(process)
         if waiting is None:
@@ -273,13 +273,13 @@ class Driver:
     def undone(
         self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
     ) -> tuple[Effect, ...]:
-        """Record that a fault was undone; ``effect`` says whether it took effect, if known."""
+        """Record that a fault was undone; ``effect`` says if the fault had any effect, if known."""
         self._fault_told(now)
         self._fault_ended(fault, evidence, effect)
         return self._taken()
 
     def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
-        """Record that healing is over; journal the end of active faults, with ``evidence``."""
+        """Record that healing has ended all active faults; ``evidence`` says what was done."""
         self._advance(now)
         for fault in sorted(self._faults_held):
             self._fault_ended(fault, evidence)
@@ -302,7 +302,7 @@ class Driver:
     ) -> tuple[Effect, ...]:
         """Note whether the nodes agreed in time; see ``hearsay.histories.cluster.event.Settled``.
 
-        After an interrupt the answer is ignored: the nodes had less time, so it proves nothing.
+        After an interrupt nothing is recorded: the nodes had too little time to agree.
         """
         self._advance(now)
         if self._phase is Phase.SETTLING and self._problem is None:
@@ -339,7 +339,7 @@ class Driver:
         return self._taken()
 
     def redraw(self, rng: random.Random) -> None:
-        """Make the workload's generator draw from ``rng`` from now on; calls in flight go on."""
+        """Make the workload's generator use ``rng`` from now on; pending calls are unaffected."""
         self._generator = redrawn(self._generator, rng)
 
     # --- phases ------------------------------------------------------------------
@@ -402,7 +402,7 @@ class Driver:
             self._invoke_what_is_due()
         if over or self._exhausted or self._problem is not None:
             for fault in range(self._faults_begun, len(self._faults)):
-                self._miss(fault, "skipped: the main phase ended before the fault was due")
+                self._miss(fault, "skipped: the workload ended before the fault was due")
             self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}")
             self._enter(Phase.DRAINING, FOREVER)
 
@@ -458,7 +458,7 @@ class Driver:
             self._faults_begun += 1
             fault = self._faults[number]
             if self._now >= self._start + fault.at + (fault.duration or LATE_MAX):
-                self._miss(number, "skipped: the fault before it took too long")
+                self._miss(number, "skipped: the previous fault took too long")
             else:
                 self._effects.append(Inject(number))
                 self._fault_pending = True
@@ -493,7 +493,7 @@ class Driver:
                     assert_never(step)
 
     def _try_one_call(self) -> None:
-        """Test for recovery by issuing the first final read, at most once per ``RETRY_INTERVAL``.
+        """Test for recovery by sending one of the final reads, at most once per ``RETRY_INTERVAL``.
 
         The generator is not advanced, so the read is still made in the final phase.
         """
@@ -518,7 +518,7 @@ class Driver:
             context = Context(self._now, tuple(self._free), self._options.concurrency)
             step, after = self._generator.next(context)
             if isinstance(step, Invoke) and step.process not in self._free:
-                raise ValueError(f"process {step.process} is not free")  # noqa: TRY301
+                raise ValueError(f"process {step.process} is not free to call")  # noqa: TRY301
         except Exception as error:  # noqa: BLE001  # Faults must be healed all the same.
             self._abandon(f"the generator raised {error!r}")
             return EXHAUSTED, self._generator
@@ -555,7 +555,7 @@ class Driver:
             self._abandon(f"the generator raised {error!r}")
 
     def _has_served(self, process: ProcessId) -> bool:
-        """Count a completed call of ``process``; return whether it is time for a new client."""
+        """Count a completed call; return true for every ``reconnect_ops`` calls of its worker."""
         if not self._options.reconnect_ops:
             return False
         worker = process % self._options.concurrency

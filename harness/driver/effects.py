@@ -1,7 +1,7 @@
-"""The effects that the driver asks for.  Pure data.
+"""The effects that the driver asks for, as plain data.
 
-A live or simulated run performs them in order; see ``hearsay.harness.driver.driver``.
-"Answer with ``healed``" means: when the effect is done, call ``Driver.healed``.
+A live or simulated run performs them in order, and reports each result by calling a method of
+``Driver``; see ``hearsay.harness.driver.driver``.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class CloseClient:
 
 @dataclass(frozen=True, slots=True)
 class Dispatch:
-    """Make the call, and pass its outcome to ``Driver.completed``."""
+    """A request to send ``call`` to the system, and to pass the outcome to ``Driver.completed``."""
 
     process: ProcessId
     call: Call
@@ -46,33 +46,33 @@ class Dispatch:
 
 @dataclass(frozen=True, slots=True)
 class Inject:
-    """Inject a fault of the schedule.  Answer with ``injected``, or ``missed`` if it fails."""
+    """Inject a scheduled fault, then call ``Driver.injected``, or ``Driver.missed`` on failure."""
 
     fault: int
 
 
 @dataclass(frozen=True, slots=True)
 class Undo:
-    """Undo a fault that was injected.  Answer with ``undone``, or ``noted`` if it fails."""
+    """Undo a fault, then call ``Driver.undone``; on failure, pass the error to ``Driver.noted``."""
 
     fault: int
 
 
 @dataclass(frozen=True, slots=True)
 class HealCluster:
-    """Undo every fault and start every node.  Answer with ``healed``."""
+    """Undo every fault and start every node, then call ``Driver.healed``."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeConnectivity:
-    """Check whether all links work and all nodes answer.  Answer with ``probed``."""
+    """Check whether all links work and all nodes answer; pass the result to ``Driver.probed``."""
 
 
 @dataclass(frozen=True, slots=True)
 class AwaitSettled:
-    """Wait, at most until ``until``, for all nodes to agree on one leader and one log.
+    """Wait for all nodes to agree on one leader and one log, but not beyond the time ``until``.
 
-    Answer with ``settled``.
+    Pass the result to ``Driver.settled``.
     """
 
     until: Nanos
@@ -80,7 +80,7 @@ class AwaitSettled:
 
 @dataclass(frozen=True, slots=True)
 class WaitUntil:
-    """Call ``poll`` at ``time``, if no other input comes earlier."""
+    """Call ``Driver.poll`` at ``time``, unless the driver has to be told something sooner."""
 
     time: Nanos
 

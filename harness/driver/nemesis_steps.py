@@ -23,7 +23,7 @@ class NemesisSteps:
     """Performs the ``Inject``, ``Undo`` and ``HealCluster`` steps of one live or simulated run.
 
     Args:
-        driver: Is told the result of each step.
+        driver: Receives the result of each step.
         system: The system under test, into which the faults are injected.
         schedule: The faults, by number.
         rng: Chooses the nodes that a fault hits.

@@ -86,7 +86,9 @@ def _kinds(config: RunOptions) -> tuple[str, ...]:
     suffered = _suffered(config)
     for kind in config.faults:
         if kind in KINDS and kind not in suffered:
-            raise BadInput(f"--faults: {not_one_of(kind, suffered)}, the faults of your own system")
+            raise BadInput(
+                f"--faults: {not_one_of(kind, suffered)} (your own system supports no other faults)"
+            )
     everything = KINDS if config.system is None else ANY_SYSTEM
     named = ((kind,) if kind != ALL else everything for kind in config.faults)
     return tuple(chain.from_iterable(named))

@@ -39,7 +39,7 @@ def _deafness(node: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> It
     heard = statuses[node].reachable
     unheard = tuple(peer for peer in nodes if peer != node and peer not in heard)
     if unheard:
-        yield Wait(node, unheard, "it has not heard from them recently")
+        yield Wait(node, unheard, "it has not heard from these nodes recently")
 
 
 # --- nobody leads ----------------------------------------------------------------------
@@ -52,9 +52,9 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
     own = _record(status, node)
     others = tuple(voter for voter in voters if voter != node)
     if node not in voters:
-        return Wait(node, voters, "it is not a voter, and waits for one of them to lead")
+        return Wait(node, voters, "it is not a voter, so another node must become leader")
     if own is not None and own.recovering:
-        return Wait(node, others, "it has lost its disk, and waits for one of them to lead")
+        return Wait(node, others, "it has lost its disk, so another node must become leader")
     if status.role == "follower" and status.leader is not None:
         return Wait(node, (), f"it does not campaign, because it still {belief(status)}")
     refusing: dict[str | None, list[NodeId]] = {}
@@ -69,7 +69,7 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
         said = f"it {belief(status)} in term {status.term} and does not campaign"
     elif willing and len(willing) + 1 >= needed:
         # The refusals do not explain why it has not won, so they must not take the blame.
-        said += f", and its own vote plus {', '.join(willing)} would be enough"
+        said += f", and its own vote plus {', '.join(willing)} would elect it"
         awaited = willing
     for why, alike in refusing.items():
         said += f"; {'each of ' if len(alike) > 1 else ''}{', '.join(alike)} {why}"
@@ -103,9 +103,9 @@ def _of_leader(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) ->
     membership = status.membership
     for node in nodes:
         if node not in membership.members:
-            yield Wait(leader, (node,), "it is not a member, and must be added")
+            yield Wait(leader, (node,), f"{node} is not a member, and the leader must add it")
         elif node in membership.learners:
-            yield Wait(leader, (node,), "it is a learner, which has to catch up")
+            yield Wait(leader, (node,), f"{node} is a learner, which has to catch up")
     if status.commit == status.last:
         return
     behind = {
@@ -124,15 +124,15 @@ def _of_leader(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) ->
 
 
 def _counts(record: GossipRecord | None, term: int, last: Position) -> bool:
-    """Return whether ``record`` shows its node in ``term``, with a log that reaches ``last``."""
+    """Return whether a node's gossip ``record`` has this term and a log position >= ``last``."""
     return record is not None and record.term == term and record.last >= last
 
 
 def _report(record: GossipRecord | None) -> str:
     if record is None:
         return "has reported nothing"
-    lost = ", with a lost disk" if record.recovering else ""
-    return f"has reported entry {_position(record.last)} in term {record.term}{lost}"
+    lost = ", after losing its disk" if record.recovering else ""
+    return f"has reported last entry {_position(record.last)} while in term {record.term}{lost}"
 
 
 def _of_follower(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[Wait]:
@@ -166,7 +166,7 @@ def _for_entries(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
         return Wait(node, (leader,), f"{reason}; it pulls from no node")
     circle = _circle(node, statuses)
     if circle:
-        return Wait(node, (source,), f"{reason}; they pull in a circle: {' <- '.join(circle)}")
+        return Wait(node, (source,), f"{reason}; nodes pull in a circle: {' <- '.join(circle)}")
     other = statuses.get(source)
     if other is None:
         return Wait(node, (source,), f"{reason}; it pulls from {source}, which does not answer")

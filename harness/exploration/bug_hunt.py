@@ -70,7 +70,8 @@ class Hunt:
 class HuntSummary:
     """The results of all hunts for one bug.
 
-    The medians of runs and time also count the hunts that missed the bug.
+    ``runs``, ``virtual_s`` and ``seconds`` are medians over all hunts. A hunt that missed the bug
+    counts with what it had spent when it gave up.
     """
 
     bug: str
@@ -105,8 +106,8 @@ class HuntSummary:
     def disappoints(self) -> bool:
         """Return whether the hunts did worse than expected.
 
-        Either a run of correct nodes was invalid, or more than half of the hunts missed a bug that
-        random runs should find.
+        The control group (correct nodes) does so if any run was invalid. A bug that random runs
+        should find does so if more than half of its hunts missed it.
         """
         if self.bug == CORRECT:
             return self.caught > 0
@@ -169,8 +170,8 @@ def _in_turn(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
 def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
     """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
-    If ``guided``, the conditions that trigger the bug are made likely. For correct nodes, the seed
-    picks a bug from the catalogue, and only its conditions are used.
+    If ``guided`` is true, the plan favours the circumstances that trigger the bug. Correct nodes
+    get the circumstances of some bug from the catalogue, chosen by the seed.
     """
     suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
     bug = None if mutant is None else mutant.name

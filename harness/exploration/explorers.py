@@ -78,7 +78,7 @@ class Explorer(ABC):
         """Return the run to try for ``seed``."""
 
     def learn(self, trial: Trial, states: frozenset[int]) -> None:
-        """Learn which abstract states ``trial`` visited; trials come in the order of seeds."""
+        """Learn which abstract states one run visited; runs are reported in the order of seeds."""
         raise NotImplementedError
 
 
@@ -147,17 +147,17 @@ class CoverageSearch(Explorer):
 
     This is greybox fuzzing (AFL) with plans as inputs and abstract states in place of branches. A
     plan is more likely to be mutated if other runs rarely visit the states that it discovered. The
-    number of nodes is always drawn from the seed: large clusters have so many more states that
-    otherwise nothing else would be tried.
+    cluster size is picked at random first: large clusters have so many more states that they would
+    otherwise crowd out the small ones.
     """
 
     generation: ClassVar[int | None] = 16
     FRESH: Final = 0.3
     """Share of the seeds that get a newly drawn plan instead of a mutated one."""
     CORPUS_MAX: Final = 64
-    """At most this many plans are kept for each number of nodes."""
+    """At most this many plans per cluster size are kept as candidates for mutation."""
     FOUND_MAX: Final = 64
-    """At most this many states are remembered for each plan."""
+    """A kept plan remembers at most this many of the abstract states that it discovered."""
 
     def __init__(self, fresh: Fresh) -> None:
         super().__init__(fresh)
@@ -211,7 +211,10 @@ EXPLORERS: Final[dict[str, type[Explorer]]] = {
 
 
 def _descendant(plan: Plan, seed: int) -> Plan:
-    """Give ``plan`` a new ``seed`` without changing the run: each random stream keeps its seed."""
+    """Return a copy of ``plan`` that is labelled with ``seed`` but still gives the same run.
+
+    A run's random streams normally derive from its seed, so they are pinned to their old seeds.
+    """
     config = plan.config
     reseeded = {name: config.reseeded.get(name, config.seed) for name in STREAMS}
     return replace(plan, config=structs.replace(config, seed=seed, reseeded=reseeded))

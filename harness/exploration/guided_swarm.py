@@ -1,7 +1,8 @@
-"""Adapt a drawn run so that it is likely to trigger a suspected bug.
+"""Adapt a randomly generated run so that it is likely to trigger a suspected bug.
 
-``swarm`` draws everything from the seed.  Here, whatever matters for the bug is drawn again from
-narrower ranges, since it would hardly ever happen otherwise.  Everything else stays as drawn.
+``swarm`` chooses all settings of a run at random, and hardly ever hits the combination that a
+particular bug needs. This module chooses the relevant settings again, from narrower ranges, and
+keeps the others.
 """
 
 from __future__ import annotations
@@ -50,12 +51,12 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
 }
 """Maps each ``Need`` (a condition that triggers bugs) to the kinds of faults that cause it."""
 ENTRIES_BYTES_MAX: Final = 1_000
-"""The size limit that ``narrow`` sets for a batch of entries; a few seconds of writes exceed it."""
+"""A limit on the bytes in a batch of entries, so low that a few seconds of writes exceed it."""
 QUIET_HZ: Final = 5.0
 """Calls per second in a quiet run.
 
-Most log entries then come from elections and membership changes, and it takes a long time until the
-next write repairs a wrong entry.
+Most log entries then come from elections and membership changes. A wrong entry also stays visible
+for longer, since it takes a new write to overwrite it.
 """
 OVERLAPPING: Final = 3
 """The limit on simultaneous faults when a bug needs overlapping faults."""
@@ -68,7 +69,7 @@ SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
     Need.RETRIES: ("list", "counter", "queue"),
     Need.READS: ("register", "list"),
 }
-"""Maps a ``Need`` to the workloads that can detect bugs with that trigger."""
+"""Maps a ``Need`` (a circumstance that triggers bugs) to the workloads that detect those bugs."""
 
 
 OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
@@ -78,7 +79,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
     Need.RETRIES: {"retries": "exactly-once"},
     Need.EMPTY: {"empty-percent": 30},
 }
-"""Maps a ``Need`` to the workload and client options that bring it about."""
+"""Maps a ``Need`` (a circumstance that triggers bugs) to workload and client options causing it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,7 +87,8 @@ class Draft:
     """The settings of a simulated run as drawn from its seed, before its faults are planned.
 
     Attributes:
-        rare: The probability of an unusual event, such as a long delay, per message and node start.
+        rare: The probability that something unusual, such as a long delay, happens to a message or
+            when a node starts.
         forwarding: True if clients let any node forward their writes to the leader.
         at_once: The number of faults that may be active at the same time.
     """
@@ -103,10 +105,10 @@ class Draft:
 
 
 def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
-    """Return ``draft`` adjusted so that ``needs``, the triggers of a suspected bug, are likely.
+    """Adjust the settings of a run so that ``needs``, the triggers of a suspected bug, are likely.
 
-    Such runs are short and much happens in them: clusters and time-outs are small, and faults last
-    about as long as elections.
+    The resulting run is short and eventful: the cluster and its time-outs are small, and faults
+    last about as long as elections.
     """
     draft = _brisk(rng, draft)
     config, node = draft.config, draft.node
@@ -181,7 +183,7 @@ def _brisk(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _sluggish(rng: random.Random, draft: Draft) -> Draft:
-    """Slow messages down so far that elections overlap with whatever else goes on."""
+    """Make the network so slow that old messages are still in flight during elections."""
     unit = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
@@ -216,9 +218,10 @@ def _straggling(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _drifting(rng: random.Random, draft: Draft) -> Draft:
-    """Let clocks drift apart by far more than messages take.
+    """Make clocks drift so fast that their differences dwarf the latency of messages.
 
-    Election time-outs stay near their minimum, and clients soon time out and ask another node.
+    Also keep election time-outs near their minimum, and shorten the clients' time-out so that they
+    soon ask another node.
     """
     unit = rng.choice((200, 300)) * MS
     config = structs.replace(draft.config, operation_timeout_ms=unit // MS)
@@ -284,7 +287,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
 
 
 def coarse(draft: Draft) -> Draft:
-    """Set nodes to tolerate a very large clock drift, and let clocks drift that much.
+    """Change a run's settings so that nodes allow for a huge clock drift, and clocks reach it.
 
     This exposes leases whose safety margin for clock drift is too small.
     """
@@ -299,7 +302,7 @@ def coarse(draft: Draft) -> Draft:
 
 
 def compacting(rng: random.Random) -> Settings:
-    """Draw limits so small that logs are compacted all the time."""
+    """Pick random snapshot settings, so small that logs are compacted all the time."""
     return {
         "snapshot_entries_max": rng.choice((1, 3, 10, 100)),
         "log_keep": rng.choice((0, 1, 5, 50)),
@@ -308,7 +311,7 @@ def compacting(rng: random.Random) -> Settings:
 
 
 def narrow(rng: random.Random) -> Settings:
-    """Draw byte limits for batches and uncommitted entries that a busy cluster will reach."""
+    """Pick byte limits for batches and uncommitted entries, so low that busy nodes hit them."""
     return {
         "batch_bytes_max": ENTRIES_BYTES_MAX,
         "uncommitted_bytes_max": rng.choice((500, 2_000)),

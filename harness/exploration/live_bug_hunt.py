@@ -1,4 +1,4 @@
-"""Decide which bugs of the zoo live clusters can show, and choose runs that provoke them."""
+"""Decide which mutants can be caught in live runs, and choose runs that provoke their bugs."""
 
 from __future__ import annotations
 
@@ -19,17 +19,20 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 
 NOT_LIVE: Final[Mapping[Need, str]] = {
-    Need.PEACE: "breaks only limits on time, which live machines cannot guarantee",
-    Need.DELAY: "needs messages that take as long as an election",
-    Need.STRAGGLING: "needs messages that arrive several elections later",
-    Need.COMPACTION: "needs lower limits than live nodes have",
-    Need.SMALL_BATCHES: "needs lower limits than live nodes have",
-    Need.OVERLOAD: "needs lower limits than live nodes have",
-    Need.CHAINS: "needs lower limits than live nodes have",
+    Need.PEACE: "only causes delays, and live runs are too noisy to check time limits",
+    Need.DELAY: "needs message delays as long as an election",
+    Need.STRAGGLING: "needs messages that are delayed for several elections",
+    Need.COMPACTION: "needs more frequent snapshots than live nodes take",
+    Need.SMALL_BATCHES: "needs smaller batches of entries than live nodes send",
+    Need.OVERLOAD: "needs lower limits on bytes of entries than live nodes have",
+    Need.CHAINS: "needs longer chains of sync sources than live nodes form",
     Need.CLOCK_DRIFT: "needs clocks that drift apart from the beginning",
     Need.GATEWAY: "needs clients that use the gateway",
 }
-"""Conditions that trigger bugs but cannot be produced in live clusters, each with the reason."""
+"""Maps each ``Need`` (trigger of bugs) that live runs cannot provide to the reason.
+
+Each reason is printed after the name of a bug.
+"""
 
 
 def why_not_live(mutant: Mutant) -> str | None:

@@ -31,7 +31,7 @@ _AFTERMATH_NS: Final = SECOND
 
 
 class LiveExplorer:
-    """Repeats the options ``first`` with consecutive seeds, and learns nothing from the runs."""
+    """Chooses the runs of ``--repeat``: the same options each time, with consecutive seeds."""
 
     def __init__(self, first: RunOptions) -> None:
         self._unused = first
@@ -99,10 +99,12 @@ LIVE_EXPLORERS: Final = {"random": LiveExplorer, "coverage": LiveCoverage}
 
 
 def live_explorer(name: str, first: RunOptions) -> LiveExplorer:
-    """Return the explorer called ``name``; its runs differ from ``first`` only in their seeds.
+    """Return the strategy that chooses seeds for repeated live runs, by its ``--explore`` name.
+
+    ``first`` holds the options that all runs share, and the seed to start from.
 
     Raises:
-        BadInput: The name is unknown, or it is "coverage" and ``first`` sets a system or a
+        BadInput: The name is unknown, or it is "coverage" and the options set a system or a
             schedule.
     """
     if name not in LIVE_EXPLORERS:

@@ -1,7 +1,8 @@
 """Draw a simulated run from its seed (swarm testing: Groce et al., ISSTA 2012).
 
-A run with every feature switched on hides bugs that show only with some of them off.  So each seed
-also draws which faults there are, and limits so small that they are reached all the time.
+A run with every feature switched on hides bugs that show only with some of them off. So each seed
+also picks a subset of the fault kinds. It may also make the nodes' size limits (for batches, logs
+and snapshots) so small that they are reached all the time.
 """
 
 from __future__ import annotations
@@ -47,12 +48,12 @@ from hearsay.workloads.options import Setting
 ELECTIONS_MS: Final = (100, 100, 200, 300, 500, 1000, 1000, 2000)
 """Values for the shortest election time-out, in milliseconds.
 
-Small ones allow many elections in a second, and faults that are no longer than an election.
+Small values allow many elections in a second, and faults as brief as one election.
 """
 BRISK_BELOW_MS: Final = 300
-"""Runs whose election time-out is below this many milliseconds are made shorter.
+"""Runs whose election time-out is below this many milliseconds get a shorter duration.
 
-They need fewer seconds for the same number of elections, and each second costs more to simulate.
+Such runs pack more elections into each virtual second, which also makes it costlier to simulate.
 """
 _UNSAFE_FOR_LEASES: Final = frozenset(
     kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
@@ -70,7 +71,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     Args:
         given: The options that the caller fixes, by field name. Options that are missing or
             ``None`` are drawn from the seed.
-        needs: The conditions that trigger a suspected bug; the plan makes them likely.
+        needs: The circumstances that trigger a suspected bug; the plan makes them likely.
 
     Raises:
         BadInput: One of the given options is wrong.
@@ -149,7 +150,7 @@ def _world(config: RunOptions, draft: Draft) -> WorldOptions:
 
 
 def refitted(plan: Plan) -> Plan:
-    """Adjust the batch limits and client time-outs of a mutated plan to its other settings."""
+    """Make batch limits and client time-outs fit again after a plan was changed at random."""
     config, world = _fitted(plan.config, plan.world)
     return replace(plan, config=config, world=_roomy(config, world))
 
@@ -157,7 +158,8 @@ def refitted(plan: Plan) -> Plan:
 def _roomy(config: RunOptions, world: WorldOptions) -> WorldOptions:
     """Remove the limits on batches if the workload is the raw log.
 
-    The final reads must return the whole log, or missing entries could not be detected.
+    These limits would also cut short the answer to a final read. It must hold the whole log, or
+    missing entries could not be detected.
     """
     if config.workload != RAW_LOG.name:
         return world
@@ -193,10 +195,10 @@ def _faults(rng: random.Random) -> tuple[str, ...]:
 
 
 def _pace(rng: random.Random, node: Settings) -> Pace:
-    """Draw the timing of faults: how long they last, and how long the cluster may recover.
+    """Draw the timing of faults: how long they last, and how long the pauses between them are.
 
-    In half of the draws the times scale with the election time-out, because a fault that lasts
-    about as long as an election interferes with it.
+    In half of the draws the times scale with the election time-out, so that faults begin and end in
+    the middle of elections.
     """
     longest = int(node["election_timeout_max_ns"] or 0)
     shortest, recovery = rng.choice(((2000, 1500), (500, 1500), (500, 200), (100, 100)))
@@ -264,9 +266,9 @@ def _fitting(draft: Draft) -> Draft:
 def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldOptions]:
     """Adjust batches and client time-outs so that a healthy cluster can keep up.
 
-    If each pull over a slow link fetched one entry, a backlog would grow all the time: nearly every
-    call would time out, so the run would prove nothing, and followers might not catch up within the
-    time limit for settling.
+    A pull fetches one batch of entries. With small batches and slow links, a backlog would grow all
+    the time. Nearly every call would time out, so the run would prove nothing, and followers might
+    not catch up within the time limit for settling.
     """
     node, network, disk = world.node, world.network, world.disk
     pull_ns = 2 * _one_way_ns(network) + disk.sync_max_ns
@@ -288,10 +290,12 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
 def _rich(plan: Plan, draft: Draft) -> Plan:
     """Extend the run until a healthy cluster has time to answer ``CALLS_WANTED`` calls.
 
-    Only fault-free time counts, less the time to elect a leader and for lost calls to time out. If
-    membership changes overlap with other faults, only the time before the first fault counts: the
-    run may stall, since the change waits for a leader, the other faults prevent an election, and
-    they are undone only after the change.
+    Only the periods without faults count. The start of each period is deducted, because a leader
+    must be elected and lost calls must time out.
+
+    If membership changes can overlap with other faults, only the period before the first fault
+    counts, because the run may deadlock afterwards. A change needs a leader, another fault may
+    prevent the election, and no fault is undone until the change is done.
     """
     # Use the drawn values, so that options set by the user do not shift the faults in time.
     rate_hz, concurrency = draft.config.rate_hz, draft.config.concurrency
@@ -330,7 +334,7 @@ def _lulls(steps: Sequence[Timed], until_ns: int) -> list[int]:
 
 
 def _one_way_ns(network: NetworkOptions) -> int:
-    """Return an upper bound on a message's latency, which only rare messages exceed."""
+    """Estimate a message's latency generously: only rare messages take longer."""
     return int(network.latency_max_ns * (1 + network.jitter / 3))
 
 

@@ -22,7 +22,7 @@ _COLOURS: Final = {"ww": "#1e8449", "wr": "#2471a3", "rw": "#c0392b"}
 
 
 def dot(history: History, anomalies: Sequence[Anomaly]) -> Iterator[str]:
-    """Yield the lines of a digraph with a cluster for each of ``anomalies``."""
+    """Yield the lines of a Graphviz graph that shows each anomaly's operations in a subgraph."""
     yield "digraph evidence {"
     yield '  node [shape=box, fontname="monospace"]; edge [fontname="monospace"];'
     for number, anomaly in enumerate(anomalies):

@@ -1,7 +1,7 @@
 """Export a run for ui.perfetto.dev and chrome://tracing.
 
-The format is Google's "Trace Event Format" (JSON).  Operations, faults and roles become complete
-events; terms and log positions become counters; all other node events become instants.
+The format is Google's "Trace Event Format" (JSON). Operations, faults and roles are shown as bars,
+terms and log positions as counters, and all other node events as marks at one instant.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Ite
     """Yield the text of a trace for Perfetto in pieces, one for each event.
 
     Each operation is a bar from its invocation to its completion or, if it is indeterminate, to the
-    end of the run. Operations that overlap lie in different lanes. All times are on the clock of
-    the history.
+    end of the run. Operations that overlap lie in different lanes. All times are on the harness's
+    clock, not the nodes'.
     """
     yield '{"displayTimeUnit": "ms", "traceEvents": [\n'
     first = True

@@ -104,7 +104,8 @@ def checks_of(
 
     Args:
         checkers: The checkers of the run's workload.
-        history: The operations and faults of ``events``.
+        events: The contents of the run's journal.
+        history: The operations and faults in that journal.
         traces: The events that each node recorded; ``None`` for a user's own system, which records
             none.
         promises: Bounds on the time and memory that nodes need.  Without them, the checks

@@ -35,7 +35,7 @@ _SINGLE: Final[Mapping[str, str]] = {
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
-"""Maps an isolation level to the condition that it implies for operations on a single object."""
+"""Maps an isolation level to the guarantee, such as linearizability, it gives single objects."""
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
@@ -66,10 +66,11 @@ def with_promise(config: RunOptions, promise: str) -> RunOptions:
 
     Args:
         config: The options as they were typed.
-        promise: A condition or a consistency model; "" for the strictest of either.
+        promise: A guarantee for single objects ("sequential") or for transactions
+            ("snapshot-isolation"); "" means the strictest one.
 
     Raises:
-        BadInput: There is no such promise, or it says nothing about this workload.
+        BadInput: The guarantee is unknown, or does not apply to this workload.
     """
     if not promise or config.condition or config.consistency_model:
         return config

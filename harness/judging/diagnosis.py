@@ -1,8 +1,8 @@
 """Diagnose the cause of a violation: what a node missed, and which fault was active.
 
-Pure.  A diagnosis is given only if the nodes' traces prove it, and it concerns the same answer or
-event as the anomaly's headline.  A user's own system writes no traces; there, the diagnosis names
-the fault that came between two contradictory answers.
+A diagnosis is given only if the nodes' traces prove it. It is always about the answer or event that
+the anomaly's first line names. A user's own system writes no traces; there, the diagnosis names the
+fault that came between two contradictory answers. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -62,31 +62,32 @@ class _State:
 
 
 _STOPS: Final = frozenset({"kill", "terminate", "lose-power", "tear-log", "flip-bit"})
-"""The fault kinds that end a node's process, so that it may lose data that was not on disk yet."""
+"""The fault kinds that end a node's process; the node may then lose data that is not on disk."""
 
 
 def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Say how ``fault`` hid the op ``earlier`` from the node that served ``op``; else "".
+    """Say how ``fault`` kept the node that served ``op`` from learning of a previous operation.
 
-    The result is a clause such as "while it was cut off from n2".
+    ``earlier`` is that operation. Return a clause such as "while n2 was not running", or "".
     """
     if not fault.began <= earlier.completed <= fault.ended or earlier.node == op.node:
         return ""
     nodes = {earlier.node, op.node}
     if any({link.source, link.target} == nodes for link in cuts_in(fault.detail)):
-        return f"while it was cut off from {op.node}"
+        return f"while the link between {earlier.node} and {op.node} was cut"
     is_down = fault.kind in _STOPS | {"pause"} and op.node in fault.nodes
     return f"while {op.node} was not running" if is_down else ""
 
 
 def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Return a clause saying that ``fault`` stopped the node that served ``earlier``.
+    """Return a clause such as "before n0 was stopped", if ``fault`` made a node forget an op.
 
-    Return "" unless that happened between the completions of ``earlier`` and ``op``.
+    That requires the fault to stop ``earlier.node`` between the completions of the operations
+    ``earlier`` and ``op``. Otherwise return "".
     """
     is_between = earlier.completed <= fault.began <= op.completed
     has_ended = fault.kind in _STOPS and earlier.node in fault.nodes
-    return "before its process was ended" if is_between and has_ended else ""
+    return f"before {earlier.node} was stopped" if is_between and has_ended else ""
 
 
 def _has_written(op: Op) -> bool:
@@ -146,9 +147,9 @@ class Diagnosis:
     def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
         """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
-        ``first`` is the run's earliest anomaly.  Among anomalies that cite no operations, only
-        ``first`` may have its nodes, time and rule replaced by those of the diagnosis. The others
-        may be mere consequences of ``first``, so they must not be dated before it.
+        A diagnosis may also change an anomaly's nodes and rule, and move its time back to the
+        cause. An anomaly that cites no operations is changed in this way only if it is ``first``,
+        the earliest of the run. A later one may be a mere consequence, and must not end up earlier.
         """
         if not isinstance(verdict, Invalid):
             return verdict
@@ -200,9 +201,9 @@ class Diagnosis:
     def _refused(self, ops: Sequence[Op], acts: Acts) -> Found:
         """Name the nodes that reported a failure for an operation that took effect anyway.
 
-        ``ops`` are the operations that an anomaly cites; a failed one is among them only if a
-        client saw its effect.  Only a leader can have executed it, so blame the nodes that may have
-        been leader when the request reached them, or else all nodes that answered.
+        ``ops`` are the operations that an anomaly cites. If one of them failed, it is cited because
+        a client saw its effect. Only a leader can execute a request, so blame the nodes that may
+        have led when the request reached them, or else all nodes that answered.
         """
         for op in ops:
             answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
@@ -212,7 +213,7 @@ class Diagnosis:
             led = [each for each, state in states if state is None or state.may_lead]
             blamed = led or answers
             told = " and ".join(
-                f"{each.node} had reported a failure"
+                f"{each.node} had reported that it failed"
                 if each.answer == "answered"
                 else f'{each.node} had answered "{each.answer}"'
                 for each in blamed
@@ -227,8 +228,8 @@ class Diagnosis:
     def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Found:
         """Say which node gave the impossible answer to ``culprit``, and what state it was in.
 
-        ``before`` is the log entry of the last write that the anomaly cites and that completed
-        before ``culprit`` began.  ``repeated`` is a clause to put first, or "".
+        ``before`` is the log entry of a write that the answer should have reflected, if one is
+        known. ``repeated`` is a clause to put first, or "".
         """
         asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
         node = self._answerer(culprit)
@@ -269,10 +270,12 @@ class Diagnosis:
         found = {} if entry is None else self._results.get((entry.index, entry.term), {})
         if entry is None or len(found) < 2:
             return ""
-        return f"its entry {entry.index} had different results on {' and '.join(found.values())}"
+        return (
+            f"applying entry {entry.index} gave different results on {' and '.join(found.values())}"
+        )
 
     def _executed_again(self, anomaly: Anomaly, entries: Sequence[_Entry], acts: Acts) -> Found:
-        """Explain a duplicate list element by a node that applied the same append twice.
+        """Explain a duplicate list element, if a node applied the same append twice.
 
         Return ``NOTHING`` if the anomaly is of another kind, or the traces do not show this.
         """
@@ -298,7 +301,7 @@ class Diagnosis:
         )
 
     def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Found:
-        """Explain a duplicate list element by an append forwarded under a wrong client name.
+        """Explain a duplicate list element, if a node forwarded the append under a wrong name.
 
         The client's retry is then not recognized as a duplicate.  Return ``NOTHING`` if the traces
         do not show this.
@@ -318,10 +321,11 @@ class Diagnosis:
                         return Found(
                             f"{asked.node} received {_named(added[0], acts)}, and {node} then"
                             f' executed entry {event.index} for "{event.client}", which is not a'
-                            " client's name; so it did not recognize the client's next attempt",
+                            f" client's name; retries are matched by name, so {node} took the"
+                            " client's retry for a new request",
                             (asked.node,),
                             asked.departed,
-                            "a node forwards a request under the name of its client",
+                            "a node keeps the client's name on a request that it forwards",
                         )
         return NOTHING
 
@@ -356,7 +360,7 @@ class Diagnosis:
         return None
 
     def _split_brain(self, fault: FaultWindow, node: str) -> str:
-        """Say that both sides of a partition accepted writes, ``node`` among them; else ""."""
+        """Say that ``node`` and a node across the partition both accepted writes; "" if not."""
         cuts = {(link.source, link.target) for link in cuts_in(fault.detail)}
         writes = Counter(
             op.node
@@ -386,13 +390,13 @@ class Diagnosis:
                 return Found(
                     f"{acts.attempt(entry.op)} was lost: {entry.node} acknowledged it as entry"
                     f" {entry.index} of term {entry.term}, but {node} applied another entry"
-                    f" {entry.index}, of term {term}",
+                    f" at that index, of term {term}",
                     tuple(dict.fromkeys((entry.node, node))),
                 )
         return NOTHING
 
     def _answer_to(self, op: Op) -> Attempt | None:
-        """Return the last recorded request for ``op`` if it was answered; otherwise ``None``."""
+        """Return the client's last attempt at ``op``; ``None`` unless that attempt got a result."""
         last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
         return None if last is None or last.answer != "answered" else last
 

@@ -1,6 +1,6 @@
-"""Derive the time and memory bounds of a simulated cluster from its configuration.
+"""Compute how much time and memory a correct simulated cluster may need, from its configuration.
 
-Checkers need these bounds ("promises") as input, since traces do not record them.  Pure.
+Checkers need these bounds (``Promises``) as input, since traces do not record them.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 from hearsay.system_under_test.names import NodeId
 
 ROUNDS_MIN: Final = 8
-"""The bound on election time allows for at least this many failed elections in a row."""
+"""The time that a cluster gets to elect a leader covers at least this many failed elections."""
 SELDOM: Final = 1e-5
-"""The accepted chance of a false alarm: split votes make a correct cluster miss its time bound."""
+"""The accepted probability that repeated split votes make a correct cluster elect too late."""
 BACKLOG: Final = 1_000
-"""The commit time bound allows a returning node to fetch this many entries or snapshot chunks."""
+"""The time limit for a commit includes time to fetch this many missed entries or snapshot parts."""
 ENTRY_BYTES_MIN: Final = 32
 """Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
 

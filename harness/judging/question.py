@@ -38,10 +38,10 @@ CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition)
 CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
 """The consistency conditions that can be checked for every model, not only for registers."""
 UNKNOWN: Final = "unknown"
-"""The value of ``--initial`` that takes the first read of each object as its initial value."""
+"""The value of ``--initial`` that assumes each object began with the value first read from it."""
 
 Contents: TypeAlias = Mapping[str, Value] | Value
-"""The initial contents of objects: one value for each key, or the same for all."""
+"""The initial values of objects: a map from key to value, or one value that all keys share."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,14 +91,15 @@ class Question:
     """A specification of how to judge a history: its checkers, input form and initial values.
 
     Attributes:
-        name: The command-line option that selects these checkers, such as "--model register".
+        name: A label for messages, in the form of an option, such as "--model register".
         form: The form in which other tools write such histories.
         checkers: The checkers that judge it.
         is_default: True if neither the user nor the file named a model or a workload.
         is_run: True if the history is the journal of a run with this workload. It is then judged by
             the options of the run.
         initial: The initial contents of objects; ``None`` if they began empty.
-        is_initial_seen: True if the first read of each object gives its initial contents instead.
+        is_initial_seen: True if ``initial`` is ignored, and each object is assumed to start with
+            the value first read from it.
     """
 
     name: str
@@ -110,7 +111,7 @@ class Question:
     is_initial_seen: bool = False
 
     def begun(self, history: History) -> History:
-        """Return ``history`` with an extra client that writes the initial contents at the start.
+        """Return ``history`` with an extra client that first writes each object's initial value.
 
         Raises:
             BadInput: An object cannot hold such contents.
@@ -302,7 +303,7 @@ def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
 
 
 def weaker(condition: str | None) -> str | None:
-    """Return ``condition``, or ``None`` if it is linearizability, which is checked by default."""
+    """Return a consistency condition if it is weaker than the default (linearizable), else None."""
     return None if condition == LINEARIZABLE else condition
 
 

@@ -1,4 +1,4 @@
-"""Say what nodes did while their cluster made no progress, and when they got stuck."""
+"""Diagnose a cluster that made no progress: say what its nodes did, and since when."""
 
 from __future__ import annotations
 
@@ -10,17 +10,21 @@ from hearsay.histories.cluster.trace import Booted, PullFailed, SnapshotTaken, V
 from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import counted, how_often
 
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
 STAND: Final = "a node that hears of no leader for an election time-out stands for election"
 MAJORITY: Final = "a node needs the votes of only a majority to begin an election and to win it"
-MATCH: Final = "a source that has the puller's last entry sends the entries after it"
-ROLL_BACK: Final = "a follower drops entries that differ from a log which ends in a later term"
+MATCH: Final = "a sync source that has the puller's last entry sends the entries that follow"
+ROLL_BACK: Final = "a follower drops conflicting entries if its source's log ends in a later term"
 ANSWER: Final = "a source's answer to a pull reaches the puller, unless a fault prevents it"
 GIVE_UP: Final = "a follower gives up a pull that is not answered in time, and asks again"
 NO_CIRCLE: Final = "a node never pulls from a node that pulls from it"
 
 
 def is_recent(at: int, since: int, until: int) -> bool:
-    """Return whether ``at`` is past the middle of [since, until]: too late to expect a reaction."""
+    """Return whether ``at`` lies in the second half of [since, until].
+
+    If an event is that recent, the nodes may not have had the time to react to it.
+    """
     return 2 * at > since + until
 
 
@@ -29,7 +33,8 @@ def leaderless(
 ) -> Found:
     """Describe the elections during the leaderless interval [since, until], and why they failed.
 
-    ``nodes`` are the nodes that the checker suspects; ``shifted`` are those with a wrong clock.
+    ``nodes`` are those that the anomaly blames for the lack of a leader; ``shifted`` are those with
+    a wrong clock.
     """
     stood = {}
     for node in run.traces.keys() - shifted:
@@ -53,7 +58,8 @@ def leaderless(
             said += f"; {best} was given {most} in term {term}, but did not take office"
             return Found(said, (best,), began, MAJORITY)
         terms = counted(len({term for term, _ in votes}), "term")
-        return Found(f"{said}, in {terms}; the best result was {most}", tuple(sorted(stood)), began)
+        said += f", in {terms}; no candidate got more than {most}"
+        return Found(said, tuple(sorted(stood)), began)
     said += ", but never got beyond asking for pre-votes"
     if 2 * len(stood) > voters:
         return Found(f"{said}, although they are a majority", tuple(sorted(stood)), began, MAJORITY)
@@ -83,8 +89,8 @@ def _votes(
 def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, until: int) -> Found:
     """Explain why one of ``nodes`` did not catch up with the log of ``leader``.
 
-    The first lagging node is explained; if none lags, say since when they have had the whole log.
-    No fault was active from ``healed`` to ``until``.
+    Explain only the first node that lags. If none lags, say since when all have had the whole log.
+    ``healed`` and ``until`` are the start and end of a period without faults.
     """
     followers = [node for node in nodes if node != leader and run.life.logs.get(node)]
     for node in followers:
@@ -113,7 +119,7 @@ def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, u
 
 
 def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
-    """Explain a stalled log by the repeatedly failing pulls of ``node`` in [since, until]."""
+    """Explain why the log of ``node`` stopped growing, if its pulls kept failing."""
     index, term = run.last_entry(node, until)
     entry = f"entry {index} of term {term}"
     failed = run.events(node, PullFailed, since, until)
@@ -126,10 +132,13 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
             f"from {seconds(at)} on, {source} told {node} {how_often(count)} that their logs differ"
         )
         if count > 1 and run.log(source, at).get(index) == term:
-            said = f"{told}, although it has {entry}, the last one of {node}"
+            said = f"{told}, although {source} has {node}'s last entry, {entry}"
             return Found(said, (source,), at, MATCH)
         if count > 1 and (newer := run.last_entry(source, at)[1]) > term:
-            said = f"{told}; its log ends in term {newer}, but {node} never dropped its {entry}"
+            said = (
+                f"{told}; the log of {source} ends in the later term {newer}, but {node} never"
+                f" dropped its own conflicting {entry}"
+            )
             return Found(said, (node,), at, ROLL_BACK)
         return NOTHING
     sources = tuple(sorted({each.source for each in failed}))
@@ -164,7 +173,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
         return NOTHING
     return Found(
         f"{node} has received no entry from {source} since {seconds(since)}, although {source} has"
-        f" newer ones; {node} never timed out its pull",
+        f" newer ones; {node} kept waiting instead of pulling again",
         (node,),
         since,
         GIVE_UP,
@@ -172,9 +181,10 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
 
 
 def circle(run: Traced, node: str, since: int, at: int) -> Found:
-    """Report a pull cycle through ``node`` that lasted for the last quarter of [since, at].
+    """Report followers that pull from each other in a cycle through ``node``; else ``NOTHING``.
 
-    Correct nodes may form such a cycle briefly, when their gossip about each other is stale.
+    The cycle must have lasted for the last quarter of [since, at]. Correct nodes may form one
+    briefly, when their gossip about each other is stale.
     """
     path = [node]
     while (source := run.source(path[-1], at)) and source not in path:
@@ -190,5 +200,5 @@ def circle(run: Traced, node: str, since: int, at: int) -> Found:
         run.events(each, kind, closed + 1, at) for each in path for kind in (Booted, PullFailed)
     ):
         return NOTHING
-    said = f"{names(path)} had chosen each other as sources by {seconds(closed)}"
+    said = f"{names(path)} had been each other's sync sources since {seconds(closed)}"
     return Found(said, tuple(sorted(path)), closed, NO_CIRCLE)

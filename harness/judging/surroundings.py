@@ -22,10 +22,13 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.history import FaultWindow
 from hearsay.nemesis.partition import cuts_in
 
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
 STEP_DOWN: Final = "a leader steps down as soon as it sees a later term"
 UP_TO_DATE: Final = "a node votes only for a candidate whose log is at least as new as its own"
-NEWER_ONLY: Final = "only a follower drops entries, and only for a log that ends in a later term"
-REPLACE: Final = "a node that installs a snapshot drops a log that lacks the snapshot's last entry"
+NEWER_ONLY: Final = "only a follower drops entries, and only if its source's last term is later"
+REPLACE: Final = (
+    "installing a snapshot drops the node's log if that lacks the snapshot's last entry"
+)
 
 
 class Surroundings:
@@ -79,7 +82,7 @@ class Surroundings:
         return found._replace(said="; ".join(filter(None, (found.said, *held))))
 
     def _unsettled(self, anomaly: Anomaly, at: int) -> Found:
-        """Say why nobody leads, or why nodes do not keep up with the leader."""
+        """Explain why a cluster had not settled by time ``at``: nobody leads, or nodes lag."""
         # Live nodes go on after the verdict: they hand over their leadership, and stop.
         led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
         last = max(led_by_then, key=lambda led: led.term, default=None)
@@ -100,7 +103,7 @@ class Surroundings:
                 f"nobody has led after {last.node}, which last acted as leader at {seconds(gone)}"
             )
             if was_killed:
-                said = f"the test stopped {last.node}, the last leader, at {seconds(gone)}"
+                said = f"a fault stopped {last.node}, the last leader, at {seconds(gone)}"
         if stalls.is_recent(gone, healed, at):
             return Found(said)
         found = stalls.leaderless(self._run, anomaly.nodes, max(gone, healed), at, self.shifted)
@@ -145,7 +148,7 @@ class Surroundings:
         return found
 
     def _held_up(self, anomaly: Anomaly, at: int) -> Found:
-        """Explain an anomaly in which a node falls behind, or nothing is committed in time."""
+        """Find the cause of the anomalies "a node falls behind" and "nothing is committed"."""
         since, leader = anomaly.since or 0, self.leader(at)
         if leader and not any(f.began <= at and since < f.ended for f in self._faults):
             found = stalls.left_behind(self._run, tuple(self._traces), leader.node, since, at)
@@ -159,14 +162,14 @@ class Surroundings:
         return found if found.said else Found(pulled)
 
     def _restart(self, node: str, at: int) -> str:
-        """Describe the faults that led up to a restart of ``node`` at ``at``; "" if unknown."""
+        """Describe the faults that led up to the restart of ``node`` at time ``at``; else ""."""
         if not self._run.events(node, Booted, at, at):
             return ""
         lost = self._latest(Effect.FORGETS, node, at)
         if lost and not self._run.last_entry(node, at)[0]:
             return (
-                f"the test destroyed data of {node} ({lost}); a correct node notices that,"
-                " and neither votes nor counts until the others have brought it up to date"
+                f"a fault destroyed data of {node} ({lost}); a correct node notices that,"
+                " and neither votes nor counts toward a majority until it has caught up"
             )
         since = max((b.at for b in self._life.boots if b.node == node and b.at < at), default=0)
         told = [
@@ -180,22 +183,22 @@ class Surroundings:
         if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
             last = max((e.at for e in self._life.ends if e.node == node and e.at <= at), default=0)
             when = f"{ends[-1].kind}, after {seconds(max(last, ends[-1].began))}"
-            told.append(f"the test had stopped {node} between two of its steps ({when})")
+            told.append(f"a fault had crashed {node} in the middle of its work ({when})")
         elif ends:
             told.append(
-                f"the test had stopped {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
+                f"a fault had stopped {node} ({self._latest(Effect.ENDS_PROCESS, node, at)})"
             )
         return "; ".join(told)
 
     def _unelected(self, node: str, at: int) -> Found:
-        """Report that ``node`` kept leading in a term that it never won; else ``NOTHING``."""
+        """Return a diagnosis if ``node`` kept leading in a term it never won, else ``NOTHING``."""
         won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
         term = value_at(self._life.terms.get(node, ()), at, 0)
         if not won or won[-1].term >= term or self._run.role(node, at) != "leader":
             return NOTHING
         return Found(
-            f"{node} had won only term {won[-1].term}, but did not step down when it saw a"
-            f" later one at {seconds(won[-1].until_at)}: it kept leading in term {term}",
+            f"{node} kept leading in term {term}, although it was elected for term {won[-1].term}:"
+            f" it did not step down when it saw a later term at {seconds(won[-1].until_at)}",
             (node,),
             won[-1].until_at,
             STEP_DOWN,
@@ -211,7 +214,7 @@ class Surroundings:
                 own_end, own_last = self._run.last_entry(node, event.at)
                 is_for_leader = (event.term, event.candidate) == (term, leader)
                 if is_for_leader and (own_last, own_end) > (last_term, end):
-                    careless[node] = f"{node} (entry {own_end} of term {own_last})"
+                    careless[node] = f"{node} (last entry {own_end} of term {own_last})"
                     times.append(event.at)
         if not careless:
             return NOTHING
@@ -227,7 +230,7 @@ class Surroundings:
         run = self._run
         booted = max((b.at for b in self._life.boots if b.node == node and b.at <= at), default=0)
         if crash := self._latest(Effect.ENDS_PROCESS, node, at, since=booted):
-            return Found(f"{node} was starting again ({crash})")
+            return Found(f"{node} died while restarting after a fault ({crash})")
         source = run.source(node, at)
         if not source or "log" not in anomaly.explanation:  # No assertion about the log stopped it.
             return NOTHING
@@ -273,7 +276,7 @@ def _suffered(fault: FaultWindow, node: str) -> str:
     deaf = {link.source for link in cuts if link.target == node}
     mute = {link.target for link in cuts if link.source == node}
     if both := deaf & mute:
-        return f"{node} was cut off from {_names(both)}"
+        return f"{node} had no connection to {_names(both)}"
     if deaf:
         return f"{node} heard nothing from {_names(deaf)}"
     if mute:

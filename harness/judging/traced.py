@@ -94,7 +94,7 @@ def log_after(events: Iterable[NodeEvent]) -> dict[int, int]:
 
 
 def last_change(points: Sequence[Point[T]], at: int) -> int:
-    """Return the time of the last point at or before ``at``; 0 if there is none."""
+    """Return when the time series ``points`` last changed, up to time ``at``; 0 if it never did."""
     return max((point.at for point in points if point.at <= at), default=0)
 
 

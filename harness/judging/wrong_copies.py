@@ -23,16 +23,17 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.op import FOREVER
 
-COMPARE: Final = "a source that lacks the puller's last entry says so, and sends nothing else"
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
+COMPARE: Final = "a sync source that lacks the puller's last entry answers only with a mismatch"
 OWN_BRANCH: Final = (
-    "a follower adopts a gossiped commit point only if its log ends in the same term"
+    "a follower adopts a gossiped commit point only if its log ends in that point's term"
 )
 FOLLOW_COMMIT: Final = "a follower commits only entries that a leader has committed"
-VOTERS: Final = "a node counts the voters that its log names, also after a restart or a snapshot"
+VOTERS: Final = "a node takes the set of voters from its log, even after a restart or a snapshot"
 
 
 def wrong_commit(run: Traced, node: str, at: int) -> Found:
-    """Explain why the follower ``node`` committed an entry, at ``at``, that no leader committed."""
+    """Explain why, at time ``at``, a follower committed an entry that no leader had committed."""
     commits = run.events(node, Committed, at, at)
     if not commits or any(each.leader_term is not None for each in commits):
         return NOTHING
@@ -42,8 +43,8 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
         theirs = run.log(teller, at).get(index)
         has = f" (its entry {index} is of term {theirs})" if theirs not in {None, term} else ""
         return Found(
-            f"{teller} answered a pull of {node} as if their logs matched, and so passed on its"
-            f" commit point; {teller} never had entry {index} of term {term}{has}",
+            f"{node} pulled from {teller}, which sent its own commit point as if their logs"
+            f" matched; but {teller} never had entry {index} of term {term}{has}",
             (teller,),
             rule=COMPARE,
         )
@@ -51,8 +52,8 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
     rival = next((e for e in applied if e.index == index and e.term != term), None)
     if teller == "gossip" and rival is not None:
         return Found(
-            f"the committed entry {index} is of term {rival.term}; {node} heard a commit"
-            " point by gossip, and applied it to its own log, which differs",
+            f"the committed entry {index} is of term {rival.term}; {node} adopted a commit point"
+            f" from gossip, although its own entry {index} is of term {term}",
             rule=OWN_BRANCH,
         )
     copies = [each for each in _appended(run, node, index, term) if each.at <= at]
@@ -66,7 +67,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_entry(run: Traced, node: str, at: int) -> Found:
-    """Say that ``node`` appended an entry at ``at`` from a source whose log did not match."""
+    """Name a sync source that sent ``node`` an entry at time ``at`` though their logs differed."""
     for entry in run.events(node, Appended, at, at)[:1]:
         source, index = _source_of(run, node, entry), entry.index - 1
         sent = _appended(run, source, entry.index, entry.term)
@@ -76,8 +77,8 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
         theirs = log_after(run.before(source, sent[0])).get(index)
         if None not in {own, theirs} and own != theirs:
             return Found(
-                f"{source} sent entry {entry.index} to {node} as if their logs matched, but its"
-                f" entry {index} is of term {theirs}, while {node}'s is of term {own}",
+                f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
+                f" entry before it is of term {theirs} on {source} and of term {own} on {node}",
                 (source,),
                 rule=COMPARE,
             )
@@ -85,7 +86,10 @@ def wrong_entry(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Found:
-    """Find the restart or snapshot after which a node's voter set disagreed with its own log."""
+    """Find the restart or snapshot after which a node's voter set disagreed with its own log.
+
+    Search the traces of ``nodes`` up to time ``at``. Return ``NOTHING`` if there is no such event.
+    """
     named = {
         (entry.index, entry.term): change.voters
         for trace in run.traces.values()
@@ -122,7 +126,7 @@ def _voters_from(
 ) -> Found:
     """Say how a restart or snapshot (``event``) left ``node`` with the wrong ``voters``.
 
-    ``are_new`` is true if the snapshot changed the voters; then the node that took it is blamed.
+    ``are_new`` is true if the wrong voters came with the snapshot. Its creator is then blamed.
     """
     wrong, when = f"the voters {', '.join(voters)}", f"at {seconds(event.at)}"
     if isinstance(event, Booted):
@@ -143,7 +147,8 @@ def _voters_from(
 def odd_snapshot(run: Traced, node: str, at: int) -> Found:
     """Name the one node whose snapshot differs from the others' for the same log.
 
-    The snapshots compared are those of the log position at which ``node`` took one at ``at``.
+    Start from the snapshot that ``node`` took at time ``at``, and compare all snapshots of that
+    log.
     """
     for own in run.events(node, SnapshotTaken, at, at)[:1]:
         takers: dict[int, set[str]] = {}

@@ -36,9 +36,10 @@ from hearsay.nemesis.schedule import Schedule
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
 STEP_TIMEOUT_S: Final = 40.0
-"""The time limit of one step of the nemesis: longer than a node may take to start.
+"""The time limit for one step of the nemesis, such as injecting or undoing a fault.
 
-A step that hangs must not delay the healing of other faults.
+A step that hangs must not delay the healing of other faults. But a step may have to start a node,
+so the limit is longer than the slowest start.
 """
 
 

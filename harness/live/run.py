@@ -75,7 +75,7 @@ async def run_live(
     Raises:
         BadInput: The workload is unknown, the workload does not support ``stop_on_violation``, or
             the system does not support one of the faults.
-        UserCodeFailed: The user's code is wrong, and no call was answered that could be judged.
+        UserCodeFailed: The user's code is wrong, and there are no answers to judge.
         EnvironmentFailure: A process or port was not available.
         UnwritableHistory: The journal could not be written.
     """
@@ -156,7 +156,7 @@ def _allow_many_connections() -> None:
 
 
 async def _interruptible(live: LiveRun) -> str | None:
-    """Run ``live`` to its end, or interrupt it at the first SIGINT or SIGTERM.
+    """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
 
     Later signals are ignored until the event loop is closed: the nodes still have to end, which
     takes seconds, and the run is judged only if they do.

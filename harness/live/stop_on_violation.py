@@ -17,7 +17,10 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos
 
 STATES_MAX = 20_000
-"""The search budget per answer, in states. It is small because the search blocks the run."""
+"""The most states that the linearizability check may try for each new answer.
+
+The limit is small because the run is blocked during the check.
+"""
 
 
 def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:

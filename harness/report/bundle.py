@@ -25,7 +25,7 @@ COPIED: Final = {UPLOT / "dist" / "uPlot.min.css": "uPlot.min.css", UPLOT / "LIC
 
 
 def digest_of_sources() -> str:
-    """Return a digest of the sources; the first line of the built file contains it."""
+    """Hash the report's JavaScript sources; the built ``report.js`` has the hash in line 1."""
     digest = sha256()
     for path in sorted([*SCRIPT.glob("*.js"), SCRIPT / "package-lock.json"]):
         digest.update(path.name.encode() + b"\0" + path.read_bytes() + b"\0")

@@ -58,10 +58,10 @@ class RowLabel:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Drawing:
-    """A finished layout, in pixels.
+    """The layout, in pixels, of a diagram that shows the operations of an anomaly as bars.
 
-    ``guides`` are the x positions of the invocation and the completion of the operation with the
-    impossible answer. ``left_out`` counts operations that did not fit.
+    ``guides`` are the x positions of two vertical lines, at the invocation and the completion of
+    the operation whose answer is wrong. ``left_out`` counts operations that did not fit.
     """
 
     width: float
@@ -87,7 +87,8 @@ def offending_index(ops: Sequence[Op]) -> int | None:
 def draw(history: History, evidence: Sequence[int], *, is_timed: bool = True) -> Drawing | None:
     """Lay out the ops whose indices are in ``evidence``; return ``None`` if none is in ``history``.
 
-    ``is_timed`` says whether the times of the history are nanoseconds, or only number its events.
+    ``is_timed`` is true if the history's times are nanoseconds, and false if they are just sequence
+    numbers.
     """
     named = frozenset(evidence)
     found = [op for op in history.ops if op.index in named]

@@ -1,4 +1,4 @@
-"""Store the verdict and the report of a run that was judged."""
+"""Write the verdict and the report of a judged run to its directory."""
 
 from __future__ import annotations
 
@@ -28,10 +28,13 @@ from hearsay.harness.simulated.run import read_plan
 from hearsay.histories.cluster.event import Note
 
 MOMENTS_MAX: Final = 8
-"""The most points in time (violations, or else faults) around which messages are shown."""
+"""The report shows the messages sent around at most this many moments.
+
+These are the moments of violations or, in a run without violations, of faults.
+"""
 
 CAPTURED: Final = (
-    "Messages that were sent within two seconds of a violation, or of a fault if there was none."
+    "Messages sent within two seconds of a violation or, in a run without violations, of a fault."
 )
 
 
@@ -59,7 +62,7 @@ class Communication:
     """The messages of a run, and the nodes that each operation was sent to.
 
     Attributes:
-        messages: The messages around what went wrong.
+        messages: The messages sent near the times of violations or faults.
         routes: Maps an operation's index to a text that names the nodes it was sent to.
         attempts: The requests that clients sent for each operation, if they are known.
     """
@@ -93,7 +96,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 
 
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
-    """Write the verdict. Return "" on success, or an error message if the store is read-only."""
+    """Write the run's verdict file. Return "", or an error message if the store is read-only."""
     try:
         write_verdicts(run.verdict, analysis.verdicts)
         store.judged(run, analysis.verdict)

@@ -33,7 +33,10 @@ QUANTILES: Final = (0.5, 0.95, 0.99, 1.0)
 
 @dataclass(frozen=True, slots=True)
 class FunctionRow:
-    """One row of the summary; ``latency`` is ``None`` if no operation was acknowledged."""
+    """The outcome counts and latencies of one function, such as read, as a row of a report's table.
+
+    ``latency`` is ``None`` if no operation was acknowledged.
+    """
 
     name: str
     counts: Counts
@@ -98,9 +101,9 @@ class Series:
 
     Attributes:
         width_ns: The width of a bucket.
-        rates: Operations per second, in three rows: ok, failed and indeterminate.  The run may end
-            inside the last bucket, whose counts are then divided by the elapsed time, or by half
-            the width if that is more, so that a single call does not make a peak.
+        rates: Operations per second, in three rows: ok, failed and indeterminate.  If the run ends
+            inside the last bucket, its counts are divided by the time that it covers.  That time
+            counts as at least half a bucket, so that a single call does not make a peak.
         quantiles_ns: One row for each of ``QUANTILES``; ``None`` where nothing was acknowledged.
     """
 

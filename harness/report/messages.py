@@ -64,13 +64,13 @@ class Messages:
 NO_MESSAGES: Final = Messages(arrows=(), remark="")
 
 _DERIVED: Final = (
-    "Nodes do not record messages, so these are derived from their traces: an arrow leads from the "
-    "earliest moment at which a message can have been sent to the moment at which it had an effect."
+    "Nodes do not record messages, so the arrows are inferred from the nodes' traces. Each runs "
+    "from the earliest moment at which a message can have been sent to when it had an effect."
 )
 
 _MET: Final = (
-    " Clients recorded their requests and replies. If the node recorded neither, the two arrows "
-    "meet halfway."
+    " Clients recorded their requests and replies. If a node did not record when it handled a "
+    "request, the diagram assumes the middle of the round trip."
 )
 
 
@@ -80,7 +80,7 @@ def derived(
     writes: Mapping[Write, int],
     attempts: Mapping[int, Sequence[Attempt]],
 ) -> Iterator[Arrow]:
-    """Yield the messages that the traces prove, node by node, and those that clients recorded.
+    """Yield the messages that can be inferred from the traces, and those that clients recorded.
 
     Args:
         traces: The events that each node recorded, on the clock of the history.
@@ -273,7 +273,7 @@ def _commits(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iter
             source=decided[1],
             target=node,
             kind="commit",
-            text=f"all up to entry {event.index} is committed",
+            text=f"entries up to {event.index} are committed",
         )
 
 
@@ -300,7 +300,7 @@ def _answers(
                 source=CLIENTS,
                 target=node,
                 kind="client",
-                text=f"operation {number} becomes {entry}",
+                text=f"operation {number} is appended as {entry}",
             )
         is_answered = op.completed != FOREVER and op.completed >= event.at
         yield Arrow(
@@ -332,9 +332,9 @@ def _exchanges(
     attempts: Mapping[int, Sequence[Attempt]],
     acknowledged: Mapping[tuple[int, str], tuple[int, int]],
 ) -> Iterator[Arrow]:
-    """Yield the request and the reply of each attempt.
+    """Yield diagram arrows for each request that a client sent, and for its reply.
 
-    If no trace shows when the node received and answered the request, the two arrows meet halfway.
+    If no trace shows when the node handled a request, assume the middle of the round trip.
     """
     for op in sorted(attempts):
         for attempt in attempts[op]:
@@ -358,5 +358,5 @@ def _exchanges(
                     source=attempt.node,
                     target=CLIENTS,
                     kind="client",
-                    text=f"to operation {op} of {attempt.client}: {attempt.answer}",
+                    text=f"reply to operation {op} of {attempt.client}: {attempt.answer}",
                 )

@@ -66,7 +66,7 @@ def render(report: ReportData) -> str:
     except Exception as error:
         # Catch everything: not even a bug in a report may cost the verdict of a run.
         raise ReportError(
-            f"report of {visible(report.run_name)} could not be made: "
+            f"the report of {visible(report.run_name)} could not be made: "
             f"{type(error).__name__}: {visible(str(error))}"
         ) from error
 

@@ -41,7 +41,7 @@ TIMELINE_OPS_MAX: Final = 100_000
 """The most operations that the timeline draws; rates and quantiles always use all of them."""
 
 ROWS_MAX: Final = 40
-"""Above this many processes, the timeline reuses rows more eagerly; see ``clients_of``."""
+"""Above this many processes, even those that got all their answers may share a timeline row."""
 
 UNKNOWN: Final = -1
 """Marks a missing value in the payload: a latency (no answer came), a text index or a time."""
@@ -76,9 +76,10 @@ def run_span(data: ReportData) -> tuple[int, int]:
     """Return the start and end of the time span that the report shows, in nanoseconds.
 
     The span starts with the first call or fault, or shortly before a node broke an invariant if
-    that was earlier. It ends with the last operation, fault or note. Node traces determine the end
-    only if there are none of those, since nodes may outlive the run and their clocks are imprecise.
-    A timed span is at least 1 ms long, so that it can be drawn.
+    that was earlier. It ends with the last operation, fault or journal note. Node traces determine
+    the end only if there are none of those, since nodes may outlive the run and their clocks are
+    imprecise. If the history has real times, the span is at least 1 ms long, so that it can be
+    drawn.
     """
     history = data.history
     seen = chain(
@@ -133,19 +134,21 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
     remark = (
         f"Shows {len(kept):,} of {count:,} operations: "
         + "".join(f"{exception}, " for exception in exceptions)
-        + f"and one in {stride:,} of the rest. Rates, quantiles and counts are made from all."
+        + f"and one in {stride:,} of the rest. Rates, quantiles and counts use all operations."
     )
     return Sample(tuple(history.ops[position] for position in kept), remark)
 
 
 def clients_of(ops: Sequence[Op]) -> list[int]:
-    """Infer which client made each operation; a client's ID is the number of its first process.
+    """Infer which client made each operation, so that the timeline can give each client one row.
 
-    A client whose call was never answered goes on as a new process, by convention numbered as the
-    old process plus the number of clients. If that rule finds no idle client, the new process is
-    assigned to the client that has been idle longest, or to a new client if none is idle. If there
-    are more than ``ROWS_MAX`` processes, a new process may also take over the row of a process that
-    got all its answers, which saves rows.
+    A client's ID is the number of its first process. After a call without an answer, the client
+    goes on as a new process. By convention, that process has the old number plus the number of
+    clients. If the numbers do not fit, a new process goes to the client that has been idle longest,
+    or to a new client if none is idle.
+
+    Normally a client counts as idle only after a call without an answer. With more than
+    ``ROWS_MAX`` processes, it is idle as soon as its process has ended, which saves rows.
     """
     begins = {op.process: op.invoked for op in reversed(ops)}
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
@@ -201,9 +204,11 @@ def ops_payload(
 ) -> dict[str, Json]:
     """Return one packed column for each property of the operations.
 
-    ``call``, ``answer`` and ``trail`` (the route) are indices into ``texts``, ``lane`` into
-    ``clients``, ``f`` into ``fs``, and ``keyset`` into ``keysets``, whose members are indices into
-    ``keys``.
+    Some columns hold indices into lists that the result also contains:
+
+    - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
+    - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
+    - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
     """
     ops = sample.ops
     made_by = clients_of(ops)
@@ -260,7 +265,7 @@ def _colour_of(kind: str, *, cuts: bool) -> str:
 
 
 def _cuts_of(fault: FaultWindow) -> Sequence[Link]:
-    """Return the links that a fault cuts; none if it names links but only disturbs them."""
+    """Return the links that a fault cuts; links that it only makes slow or lossy do not count."""
     return () if effects_of(fault.kind) & Effect.DISTURBS_LINKS else cuts_in(fault.detail)
 
 
@@ -331,10 +336,10 @@ def cluster_payload(
 def _down(
     node: str, cluster: ClusterLife, faults: Sequence[FaultWindow], end: int
 ) -> Iterator[tuple[int, int, str]]:
-    """Yield the start and end of each outage of a node, and the reason it recorded, if any.
+    """Yield (start, end, reason) for each outage of a node; the reason is from its trace, or "".
 
-    A killed node cannot record when it died. Its outage is taken to begin with the last fault that
-    hit it between its last event and its restart or, if there is none, at its last event.
+    A killed node cannot record when it died. So look for faults that hit it between its last event
+    and its restart. The outage begins with the last such fault, or else with the last event.
     """
     boots = [boot.at for boot in cluster.boots if boot.node == node]
     for last in (each for each in cluster.ends if each.node == node):
@@ -360,7 +365,7 @@ def _down(
 def _with_ends(
     roles: Sequence[Point[str]], down: Sequence[tuple[int, int, str]]
 ) -> Sequence[Point[str]]:
-    """Merge the outages ``down`` into ``roles``: "down" at each start, "follower" at each end."""
+    """Add a node's outages to its roles: "down" when each begins, and "follower" when it ends."""
     changes = [
         point for began, until, _ in down for point in (Point(began, DOWN), Point(until, FOLLOWER))
     ]
@@ -373,8 +378,8 @@ def _with_ends(
 def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
     """Return one packed column for each property of the messages.
 
-    ``source`` and ``target`` are indices into ``names``, ``kind`` into ``kinds``, ``text`` into
-    ``texts``.
+    The columns ``source`` and ``target`` hold indices into ``names``. The columns ``kind`` and
+    ``text`` hold indices into the lists ``kinds`` and ``texts``, which the result also contains.
     """
     texts, kinds = TextTable(), TextTable(KINDS)
     arrows = messages.arrows
@@ -440,7 +445,7 @@ def payload_of(
     sample: Sample,
     unavailable: Sequence[TimeSpan],
 ) -> dict[str, Json]:
-    """Return everything that the scripts read; all times are nanoseconds since the run's start.
+    """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
 
     ``anomalies`` are those that the page shows, in the same order; ``sample`` has the operations
     that are drawn.

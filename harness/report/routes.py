@@ -1,4 +1,4 @@
-"""Describe the routes of operations: which nodes were asked, who answered, in which log entry."""
+"""Describe each operation's route: the nodes asked, the node that answered, and its log entry."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ def routes_from_traces(
 ) -> dict[int, str]:
     """Map operation indices to a text that says which nodes handled them, according to traces.
 
-    For an acknowledged write, the text names the acknowledging node and the log entry. If clients
-    always ask the same node first, that node is named for every operation.
+    For an acknowledged write, the text names the acknowledging node and the log entry. If each
+    client is pinned to a node that it asks first, every operation's text also names that node.
     """
     routes: dict[int, str] = {}
     if clients_of(config).clients is Contact.PINNED:

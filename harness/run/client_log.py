@@ -93,7 +93,7 @@ def answer_of(message: Message) -> str:
         case NotLeader(leader=None):
             return "does not lead, and knows no leader"
         case NotLeader(leader=leader):
-            return f"does not lead, but names {leader}"
+            return f"does not lead, but names {leader} as leader"
         case Unavailable(reason=reason):
             return f"refused: {reason}"
         case Results() | Values():

@@ -3,7 +3,8 @@
 The run directories are the source of truth; the table is a cache that ``refresh`` updates.  So code
 that makes, judges or deletes runs can ignore the table, and it can be deleted at any time. A
 *folder* holds the runs of one workload.  It is scanned again only if its modification time has
-changed, which is why ``RunStore.judged`` touches it.
+changed.  Writing a verdict inside a run does not change that time, so ``RunStore.judged`` touches
+the folder.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ WORDS: Final = ("valid", "invalid", "inconclusive", NOT_JUDGED, UNREADABLE)
 """The possible values of ``RunSummary.verdict``."""
 
 _RACY_NS: Final = 2_000_000_000
-"""A folder's mtime is not trusted if it is this recent: a second change might not alter it."""
+"""A folder's mtime is not trusted if it is this recent: a second change may get the same mtime."""
 
 _BLOCK: Final = 512
 """The unit of ``st_blocks``, in bytes."""
@@ -83,11 +84,12 @@ class RunFilter:
     """Conditions on runs.  A run must meet all criteria that are not ``None``.
 
     Attributes:
-        fault: A kind of fault that its configuration names, or "none".
+        fault: A kind of fault that the run's options name, or "none".
         bug: The name of a bug; "none" for correct nodes, "any" for wrong ones.
         since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
             inclusive.
-        text: Must occur in the name, sentence, anomalies, system, bug or campaign; case is ignored.
+        text: Must occur in the run's name, one-line verdict, anomalies, system, bug or campaign;
+            case is ignored.
     """
 
     verdict: str | None = None
@@ -113,7 +115,7 @@ class _Checked(Struct, frozen=True):
 
 
 class _Judgement(Struct, frozen=True):
-    """The parts of ``verdict.json`` that a row needs."""
+    """The parts of ``verdict.json`` that the index stores."""
 
     verdict: str
     sentence: str
@@ -223,7 +225,7 @@ class RunIndex:
         return changed + self._follow_unjudged()
 
     def _follow(self, folder: str) -> tuple[int, bool]:
-        """Update the index for one folder; return (rows changed, whether every entry is a run)."""
+        """Update one folder's rows; return (rows changed, whether the folder holds only runs)."""
         known, complete, changed = self._rows_of(folder), True, 0
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
@@ -237,10 +239,10 @@ class RunIndex:
         return changed + self._read(fresh), complete
 
     def _follow_unjudged(self) -> int:
-        """Read again the runs indexed without a verdict but have one now; return their number.
+        """Update the rows of runs that have got a verdict since they were indexed; count them.
 
-        The folder's modification time may not reveal them: the judging process may have died before
-        it called ``RunStore.judged``.
+        ``RunStore.judged`` normally touches the run's folder, which makes the index scan it again.
+        But the judging process may have died before it could do so.
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]
@@ -273,7 +275,7 @@ def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -
 
 
 def _opened(root: Path) -> sqlite3.Connection:
-    """Open the table; recreate a damaged file, and work in memory if the store is read-only."""
+    """Open the index's SQLite file, recreating it if damaged; use memory if it is read-only."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
     for attempt in (1, 2) if may_write else ():
@@ -320,9 +322,9 @@ def _folders(root: Path) -> dict[str, int]:
 
 
 def _judged_at(run: str) -> int:
-    """Return when the verdict was written, in nanoseconds, or 0 if there is none.
+    """Return the mtime of the run's ``verdict.json`` in nanoseconds, or 0 if there is no such file.
 
-    ``os.stat`` is used for speed: this is called for every run of a folder that changed.
+    ``os.stat`` is faster than ``Path.stat``, and this is called for every run of a changed folder.
     """
     try:
         return os.stat(f"{run}/verdict.json").st_mtime_ns  # noqa: PTH116

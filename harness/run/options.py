@@ -1,7 +1,7 @@
 """All options of a run, each declared once as a field of ``RunOptions``.
 
-The command line, campaign files, the pytest marker, ``run.json``, the pages, and the command that
-repeats a run all use ``OPTIONS``.
+The table ``OPTIONS`` is derived from those fields. It serves the command line, campaign files, the
+pytest marker, ``run.json``, the HTML pages, and the command that repeats a run.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     settings: Annotated[
         dict[str, str],
         RunOption(
-            help="Set an option of your own system; may be given again.",
+            help="Set an option of your own system. Can be given several times.",
             name="set",
             metavar="NAME=VALUE",
             only_live=True,
@@ -111,7 +111,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         str | None,
         RunOption(
             help="Condition that single objects must satisfy: linearizable, sequential, regular, "
-            "safe or monotonic-reads.  [what your system promises, or linearizable]",
+            "safe or monotonic-reads.  [default: what your system promises, or linearizable]",
             only_live=True,
         ),
     ] = None
@@ -119,7 +119,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         str | None,
         RunOption(
             help="Consistency model that transactions must satisfy, such as snapshot-isolation.  "
-            "[what your system promises, or strict-serializable]",
+            "[default: what your system promises, or strict-serializable]",
             only_live=True,
         ),
     ] = None
@@ -134,12 +134,14 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     ] = ("partition", "kill", "pause")
     at_once: Annotated[
         int | None,
-        RunOption(help="Largest number of faults at the same time. [1; with --faults all: 3]"),
+        RunOption(
+            help="Largest number of faults at the same time. [default: 1, or 3 with --faults all]"
+        ),
     ] = None
     schedule: Annotated[
         str | None,
         RunOption(
-            help="Inject the faults that this TOML file lists (docs/faults.md), or those of a run.",
+            help="Inject the faults in this file: TOML (docs/faults.md), or a run's schedule.json.",
             metavar="FILE",
         ),
     ] = None
@@ -172,7 +174,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         dict[str, int | str],
         RunOption(
             help="Set an option of the workload or of its clients ('hearsay workloads NAME' lists "
-            "them); may be given again.",
+            "them). Can be given several times.",
             name="option",
             plural="options",
             metavar="NAME=VALUE",
@@ -190,7 +192,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     This lets a search redraw one stream and keep the others.
     """
     branches: dict[int, int] = {}
-    """Seed changes in a simulated run: maps a time (ns) to the seed of all streams from then on.
+    """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.
 
     Before the earliest of these times, the run is identical to one without branches.
     """

@@ -1,4 +1,4 @@
-"""Create the record of a run, ``run.json``, including the versions of the code that runs it."""
+"""Create a run's record (``run.json``), including the versions of Hearsay and its libraries."""
 
 from __future__ import annotations
 

@@ -21,13 +21,13 @@ ABANDONED_S: Final = 24 * 3600
 
 
 def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list[RunSummary]:
-    """Delete runs that ``which`` selects, the oldest first, and return them.
+    """Delete the runs that match the filter ``which``, the oldest first, and return them.
 
-    Failed runs are deleted only if ``which`` asks for their verdict.  Runs in progress are never
+    Failed runs are deleted only if the filter names their verdict.  Runs in progress are never
     deleted.
 
     Args:
-        keep: Keep this many of the latest runs that ``which`` selects.
+        keep: Keep this many of the latest matching runs.
         size_max: Stop when all runs together take at most this many bytes.
 
     Raises:

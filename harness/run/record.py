@@ -1,4 +1,4 @@
-"""The contents of ``run.json``: everything that determines a run, and the versions of its code."""
+"""The contents of ``run.json``: everything that determines a run, and the software versions."""
 
 from __future__ import annotations
 

@@ -30,10 +30,10 @@ def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
     """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
 
     Args:
-        typed: Values by the option's name in Python; ``None`` means that an option is not set.  An
-            option that is text on the command line may be given as text or as a value:
-            ``"kill,pause"`` or ``("kill", "pause")``.  A workload may have the name that another
-            tool gives it.
+        typed: The values that the user gave, by the option's name in Python; ``None`` means that an
+            option is not set.  An option that is text on the command line may be given as text or
+            as a value: ``"kill,pause"`` or ``("kill", "pause")``.  Other tools' names for
+            workloads, such as Maelstrom's, are accepted as aliases.
 
     Raises:
         BadInput: An option is unknown or has a wrong value; the message names it.
@@ -85,7 +85,7 @@ def _kinds(text: str) -> list[str]:
     """
     kinds = [kind for part in text.split(",") if (kind := part.strip())]
     if not kinds:
-        raise BadInput("--faults: the list is empty; name kinds of faults, or none")
+        raise BadInput("--faults: the list is empty; name kinds of faults, or say 'none'")
     if kinds == ["none"]:
         return []
     if "none" in kinds:
@@ -129,7 +129,7 @@ def check_options(chosen: RunOptions) -> None:
     if chosen.system is not None:
         _check_own_system(chosen)
     elif chosen.settings:
-        raise BadInput(f"--set {next(iter(chosen.settings))}: this needs --system")
+        raise BadInput(f"--set {next(iter(chosen.settings))}: --set works only with --system")
     if chosen.reads not in READS:
         raise BadInput(f"--reads: {not_one_of(chosen.reads, READS)}")
     if chosen.bug is not None and chosen.bug not in CATALOGUE:
@@ -138,7 +138,7 @@ def check_options(chosen: RunOptions) -> None:
 
 
 def _check_own_system(chosen: RunOptions) -> None:
-    """Raise ``BadInput`` if a run of a user's system sets an option meant for Hearsay's cluster."""
+    """Raise ``BadInput`` if ``--system`` is combined with an option for Hearsay's cluster only."""
     ours = {
         "--bug": chosen.bug is not None,
         "--tls": chosen.tls,
@@ -155,7 +155,7 @@ def workload_of(chosen: RunOptions) -> Workload:
     """Return the workload that the options name.
 
     Raises:
-        BadInput: There is no such workload, or it lacks one of the options.
+        BadInput: There is no such workload, or it does not accept a given ``--option``.
     """
     with _named():
         return workload(chosen.workload, chosen.options)

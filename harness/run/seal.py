@@ -30,7 +30,8 @@ def seal(run: RunDirectory) -> None:
 def broken(run: RunDirectory) -> Iterator[str]:
     """Yield the nodes whose traces have changed since the run ended.
 
-    Yields nothing if there are no digests: the run was killed, or an older version made it.
+    Compare the traces with the digests that were saved at its end.  Yield nothing if none were
+    saved, because the run was killed or an older version made it.
 
     Raises:
         BadInput: The file of digests is malformed.

@@ -34,7 +34,7 @@ from hearsay.nemesis.schedule import Schedule
 LATEST = "latest"
 LATEST_FAILED = "latest-failed"
 CAMPAIGNS = "campaigns"
-"""The directory of campaigns, beside those of the workloads; no workload has this name."""
+"""The store's subdirectory for campaigns. The others are named after workloads."""
 
 FREE_MIN: Final = 32 << 20
 """A run needs at least this much free space on the disk, in bytes."""
@@ -60,7 +60,7 @@ class RunDirectory:
 
     @property
     def clients(self) -> Path:
-        """Return the log of client requests in a live run (see ``client_log.py``)."""
+        """Return the path of a live run's log of client requests (see ``client_log.py``)."""
         return self.path / "clients.jsonl"
 
     @property
@@ -73,7 +73,7 @@ class RunDirectory:
 
     @property
     def shrunk(self) -> Path:
-        """Return the path of the steps of a shrunk run (see ``shrinking/regression.py``)."""
+        """Return the path of a shrunk run's calls and faults (see ``shrinking/regression.py``)."""
         return self.path / "shrunk.json"
 
     @property
@@ -86,7 +86,7 @@ class RunDirectory:
 
     @property
     def seal(self) -> Path:
-        """Return the file with the digests of the traces (``hearsay.harness.run.seal``)."""
+        """Return the path of the file of trace checksums (see ``hearsay.harness.run.seal``)."""
         return self.path / "traces.json"
 
     def traces(self) -> dict[str, Path]:
@@ -164,7 +164,7 @@ class RunStore:
         return run
 
     def adopt(self, run: RunDirectory) -> RunDirectory:
-        """Move a run that is not valid from another store to this one.
+        """Move a failed run here from another store; point ``latest`` and ``latest-failed`` at it.
 
         Raises:
             EnvironmentFailure: It cannot be moved.
@@ -187,7 +187,8 @@ class RunStore:
     def forget(self, run: RunDirectory) -> None:
         """Delete a run; if ``latest`` or ``latest-failed`` pointed to it, move the link.
 
-        The link then points to the newest remaining run, or the newest failed run, if there is one.
+        ``latest`` moves to the newest remaining run, and ``latest-failed`` to the newest failed
+        one. A link is removed if there is no such run.
         """
         shutil.rmtree(run.path, ignore_errors=True)
         for name in (LATEST, LATEST_FAILED):
@@ -202,8 +203,8 @@ class RunStore:
     def judged(self, run: RunDirectory, verdict: Verdict) -> None:
         """Update the store after ``run`` was judged.
 
-        Point ``latest-failed`` at the run unless it is valid, and touch its parent directory so
-        that the index reads it again.
+        Point ``latest-failed`` at the run unless it is valid. Touch the run's parent directory, so
+        that ``RunIndex`` scans that directory again.
         """
         is_here = run.path.resolve().is_relative_to(self.root.resolve())
         if is_here and not isinstance(verdict, Valid):
@@ -214,7 +215,7 @@ class RunStore:
     def find(self, name: str) -> RunDirectory:
         """Return the run that ``name`` means.
 
-        That is a path, a name below the store or its last part, or a link such as "latest".
+        It may be a path, "WORKLOAD/RUN" within the store, just "RUN", or a link such as "latest".
 
         Raises:
             BadInput: There is no such run, or more than one.

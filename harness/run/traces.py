@@ -16,7 +16,9 @@ from hearsay.histories.journal import read_trace
 def read_traces(
     run: RunDirectory, record: RunRecord
 ) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
-    """Return every node's events, on the journal's clock, and warnings about missing traces.
+    """Return (the trace events of each node, warnings about missing or incomplete traces).
+
+    The times of the events are converted to the journal's clock.
 
     Raises:
         HistoryError: A trace is malformed.

@@ -25,14 +25,15 @@ from hearsay.harness.files import read_json
 
 SCHEMA_VERSION: Final = 1
 
-UNCOUNTED: Final = Observations(used=1, what="observations that an older version did not count")
+UNCOUNTED: Final = Observations(used=1, what="observations (an older Hearsay stored no count)")
 """A placeholder for the ``Observations`` of a valid verdict in old files, which have no count."""
 
 
 class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One checker's verdict as stored in the file.
 
-    For a valid verdict, ``used``, ``what`` and ``left_out`` hold the fields of ``Observations``.
+    The ``Observations`` of a valid verdict are stored flat, in the fields ``used``, ``what`` and
+    ``left_out``.
     """
 
     checker: str

@@ -93,10 +93,11 @@ def regression_of(plan: Plan, failure: Failure) -> Regression:
 def shrunk(
     plan: Plan, judging: Callable[[], Budget], spent: Callable[[], bool]
 ) -> Regression | None:
-    """Shrink a failing ``plan`` until ``spent`` says that the budget is used up.
+    """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
 
-    Return the smallest failing plan found, as a regression test; ``None`` if ``plan`` no longer
-    fails when its calls are replayed from a script.
+    Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
+    then no longer fails, return ``None``. ``judging()`` returns the checkers' budget for one run.
+    Shrinking stops early once ``spent()`` is true.
     """
     failures = failures_in(simulate(plan).verdicts(judging()))
     shrinking = Shrinking(plan, failures, judging=judging, may_go_on=lambda _: not spent())
@@ -138,7 +139,8 @@ def read_steps(directory: Path) -> dict[str, int]:
 def pytest_file(regression: Regression, data: str) -> str:
     """Return the source of a pytest module for ``regression``.
 
-    The module loads the test from its own directory; ``data`` is the name of that JSON file.
+    The module loads the regression from a JSON file in its own directory. ``data`` is the name of
+    that file.
     """
     steps = "\n".join(f"    {line}" for line in regression.story)
     name = regression.config.bug or f"seed_{regression.config.seed}"

@@ -1,11 +1,11 @@
-"""Shrink a failing simulated run to the fewest steps that still fail.
+"""Shrink a failing simulated run to the fewest steps (calls and faults) that still fail.
 
-A candidate fails if the same checker finds the same kind of anomaly.  If the nodes have a planted
-bug, the same run with correct nodes must be valid or inconclusive.
+The search tries smaller plans, called candidates. It keeps a candidate if the same checker finds
+the same kind of anomaly. If the nodes have a planted bug, there is a second condition: the
+candidate must not be invalid with correct nodes.
 
-Much in a run depends on chance, and each step that is dropped changes all later draws. So a
-promising candidate is also tried in a few other "worlds": with the same steps (calls and faults),
-but another seed.
+Much in a run depends on chance, and each step that is dropped changes all later random draws. So
+some candidates are also tried with a few other seeds.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 Item = TypeVar("Item")
 
 WORLDS: Final = 3
-"""A promising candidate is also tried with this many other seeds."""
+"""The number of other seeds to try when a smaller plan does not fail with its own seed."""
 
 SHORT: Final = 2_000 * MS
 """Shrinking halves a run's duration only while the half is longer than this, in nanoseconds."""
@@ -43,13 +43,16 @@ SHORT: Final = 2_000 * MS
 FEW_STEPS: Final = 30
 """The more expensive shrinking passes are tried only for runs with at most this many steps."""
 SHIFTS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
-"""The offsets, in milliseconds, to try when shifting all faults relative to the calls."""
+"""The offsets, in milliseconds, by which shrinking tries to move all faults at once.
+
+Removing random delays makes calls faster, so a fault may have to move to hit the same call.
+"""
 
 CHOICES_MAX: Final = 60
-"""All subsets of k steps are tried only if there are at most this many such subsets."""
+"""The most subsets of one size that shrinking tries when it keeps only a few calls and faults."""
 
 NODES_MIN: Final = 3
-"""Smaller clusters tolerate no faults, so their failures prove nothing."""
+"""Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
 
 PREFERRED: Final = ("raft", "linearizable")
 """The checkers whose failures shrink to the fewest steps, in order of preference."""
@@ -106,8 +109,8 @@ class Shrinking:
             failures: The failures that ``plan`` shows; the search keeps the one that comes first in
                 the run.
             judging: Returns the budget of the checkers for one run.
-            may_go_on: Is called before each run; if it returns false, the search raises ``Spent``.
-                It is not called until ``best`` has a script of calls.
+            may_go_on: Called before a run; if it returns false, the search raises ``Spent``. The
+                first runs, which turn the workload into a fixed list of calls, are exempt.
             saw: Called after each run.
         """
         self.best = plan
@@ -171,8 +174,8 @@ class Shrinking:
         """Shrink until nothing more can be left out.
 
         Raises:
-            BadInput: The run does not fail when its calls come from a script, so it cannot be
-                shrunk.
+            BadInput: The run no longer fails once its workload is replaced by a fixed list of the
+                same calls. Shrinking works on that list, so it cannot begin.
             Spent: The budget ran out first; ``best`` is still usable.
         """
         self._write_down()
@@ -184,14 +187,14 @@ class Shrinking:
                 ("ending early", self._end_early),
                 ("dropping operations", self._drop_calls),
                 ("dropping faults", self._drop_faults),
-                ("steadying clocks, disks and network", self._calm),
-                ("naming the nodes that faults hit", self._name_targets),
+                ("making clocks, disks and network less random", self._calm),
+                ("aiming faults at fixed nodes", self._name_targets),
                 ("dropping settings", self._drop_settings),
                 ("dropping clients", self._drop_workers),
                 ("shortening times", self._shorten),
                 ("dropping nodes", self._drop_nodes),
-                ("dropping one step after the other", self._drop_steps),
-                ("trying small sets of steps", self._try_few),
+                ("dropping single calls and faults", self._drop_steps),
+                ("keeping only a few calls and faults", self._try_few),
                 ("simplifying faults", self._simplify_faults),
                 ("simplifying operations", self._simplify_calls),
             ):
@@ -201,7 +204,7 @@ class Shrinking:
         self._round()
 
     def _write_down(self) -> None:
-        """Replace the workload of the run by a script of the calls that it made."""
+        """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
         if self.best.script is not None:
             return
         events, concurrency = simulate(self.best).events, self.best.config.concurrency
@@ -214,7 +217,7 @@ class Shrinking:
         )
         if not any(self.fails(plan) for plan in plans):
             raise BadInput(
-                "the run cannot be shrunk: it no longer fails if its calls are made from a script"
+                "the run cannot be shrunk: it no longer fails when its recorded calls are replayed"
             )
 
     @property
@@ -298,7 +301,7 @@ class Shrinking:
         any(self.fails(plan) for plan in simpler.fewer_workers(self.best))
 
     def _drop_steps(self) -> None:
-        """Try to drop one step at a time; try each result with other seeds, too."""
+        """Try to drop one fault or call at a time; try each smaller plan with other seeds, too."""
 
         def shorter(plan: Plan) -> Iterator[Plan]:
             calls, faults = simpler.calls_of(plan), simpler.faults_of(plan)
@@ -310,9 +313,9 @@ class Shrinking:
         self._descend(shorter, self.fails_somewhere)
 
     def _try_few(self) -> None:
-        """Try all small subsets of the steps.
+        """Try to keep only one of the calls and faults, then only two, and so on.
 
-        Many steps can sometimes be left out together although no single one can.
+        Many of them can sometimes be left out together although no single one can.
         """
         calls, faults = simpler.calls_of(self.best), simpler.faults_of(self.best)
         steps: tuple[Timed | ScriptedCall, ...] = (*faults, *calls)
@@ -359,7 +362,7 @@ class Shrinking:
             number += 1
 
     def _round(self) -> None:
-        """Move the steps to round times, where the run still fails. One pass is enough."""
+        """Round the times of calls and faults, as far as the run still fails afterwards."""
         if any(self.fails(simpler.rounded(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)):
             return
         number = 0
@@ -374,8 +377,8 @@ class Shrinking:
     ) -> None:
         """Replace ``best`` by its first variant that fails, and repeat until no variant fails.
 
-        Unlike ``descend``, this continues from ``best`` and not from the variant, because ``fails``
-        may have found the failure with another seed.
+        The callback ``fails`` does the replacing, and may give the variant another seed. The
+        function ``descend`` would lose that seed, because it continues from the original variant.
         """
         while any(fails(plan) for plan in variants(self.best)):
             pass
@@ -390,7 +393,7 @@ def steps_of(plan: Plan) -> int:
 
 
 def story_of(plan: Plan) -> tuple[str, ...]:
-    """Describe the steps in words, one a line, in order of time."""
+    """Describe the faults and calls of ``plan`` in words, one per line, in order of time."""
     told: list[tuple[int, str]] = [
         (step.at_ns, f"{step.fault.describe()}{_lasting(step.duration_ns)}")
         for step in simpler.faults_of(plan)

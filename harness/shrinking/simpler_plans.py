@@ -71,7 +71,7 @@ def faults_of(plan: Plan) -> tuple[Timed, ...]:
 
 
 def script_of(plan: Plan) -> Script:
-    assert plan.script is not None, "only what is written down can be shrunk"
+    assert plan.script is not None, "a plan needs a script of calls before it can be shrunk"
     return plan.script
 
 
@@ -80,7 +80,7 @@ def calls_of(plan: Plan) -> tuple[ScriptedCall, ...]:
 
 
 def end_of(plan: Plan) -> int:
-    """Return when the main phase ends, in nanoseconds."""
+    """Return when the run's main phase ends and healing begins, in nanoseconds."""
     return round(plan.config.time_s * 1e9)
 
 
@@ -88,9 +88,11 @@ def end_of(plan: Plan) -> int:
 
 
 def scripts(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[Plan]:
-    """Yield plans in which clients follow a script of ``calls``, the simplest plan first.
+    """Yield variants of ``plan`` in which clients make a fixed list of calls, the simplest first.
 
-    ``calls`` are those that clients made when ``plan`` ran.
+    The argument ``calls`` lists what the clients did when ``plan`` ran. The variants differ in how
+    long they wait for the cluster to settle, and in whether the final reads are left out, taken
+    from the list, or made anew.
     """
     end = end_of(plan)
     main = tuple(call for call in calls if call.at_ns < end)
@@ -121,7 +123,11 @@ def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
 
 
 def with_seed(plan: Plan, seed: int) -> Plan:
-    """Return the plan with ``seed`` as its only seed: per-stream seeds and branches are dropped."""
+    """Return the plan with every random choice drawn from ``seed``.
+
+    The options that override the seed for a part of the run, ``reseeded`` and ``branches``, are
+    cleared.
+    """
     return dataclasses.replace(
         plan, config=replace(plan.config, seed=seed, reseeded={}, branches={})
     )
@@ -142,7 +148,7 @@ def is_possible(plan: Plan) -> bool:
 
 
 def with_settings(plan: Plan, settings: Iterable[tuple[str, int | str | None]]) -> Plan:
-    """Return the plan with these settings of the nodes; all others have their defaults."""
+    """Return the plan with only these node settings; every other setting has its default."""
     return _with_world(plan, node=dict(settings))
 
 
@@ -202,14 +208,20 @@ def shifted(plan: Plan, shift: int) -> Plan:
 
 
 def postponed(plan: Plan, number: int, unit: int) -> Plan:
-    """Round ``moments(plan)[number]`` up to a multiple of ``unit``; shift later times equally."""
+    """Return the plan with one of its times rounded up to a multiple of ``unit``.
+
+    That time is ``moments(plan)[number]``. Everything after it is delayed by the same amount.
+    """
     time_was = moments(plan)[number]
     missing = -time_was % unit
     return retimed(plan, lambda time: time + missing if time >= time_was else time)
 
 
 def nearer(plan: Plan, number: int, gap: int) -> Plan:
-    """Cut the pause before ``moments(plan)[number]`` to ``gap``; shift later times equally."""
+    """Return the plan with one of its pauses shortened to ``gap`` nanoseconds.
+
+    The pause ends at ``moments(plan)[number]``. Everything after it moves up by the time saved.
+    """
     times = moments(plan)
     before = times[number - 1] if number else 0
     saved = times[number] - before - gap
@@ -236,11 +248,12 @@ def with_nodes(plan: Plan, nodes: int) -> Plan:
 
 
 def fewer_workers(plan: Plan) -> Iterator[Plan]:
-    """Yield plans with fewer workers, the fewest first.
+    """Yield up to three plans with fewer workers, the fewest first.
 
-    In the first plan one worker makes all calls. The other two leave out the workers without calls,
-    and renumber the rest. The second plan numbers them in the order of their first calls. The third
-    picks numbers so that each worker still contacts the same node first.
+    1. One worker makes all calls.
+    2. Workers without calls are dropped; the rest are numbered in the order of their first calls.
+    3. As in 2, but each worker keeps its number modulo the number of nodes, since that decides
+       which node it contacts first.
     """
     used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
     nodes = plan.config.nodes
@@ -293,7 +306,7 @@ STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
 
 
 def calmer(plan: Plan) -> Iterator[Plan]:
-    """Yield plans with steadier links, disks or clocks, or with default options for clients.
+    """Yield plans with less randomness in links, disks or clocks, or with default client options.
 
     The first plan makes most of these changes together; each later plan makes one.
     """
@@ -339,7 +352,7 @@ def _steady(world: WorldOptions) -> DiskOptions:
 def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[Timed, ...]:
     """Replace the target of each fault, such as "the leader", by the nodes that it actually hit.
 
-    ``began`` has the journal's event for each fault, by the number of the fault.
+    The argument ``began`` maps the index of a fault to its ``FaultBegan`` event in the journal.
     """
     return tuple(
         replace(step, fault=_named(step.fault, began[number])) if number in began else step

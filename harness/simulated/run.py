@@ -80,7 +80,7 @@ def read_plan(run: RunDirectory) -> Plan:
     record = run.read_record()
     if record.world is None:
         raise BadInput(
-            f"{run.path}: a live run cannot be repeated exactly; to run its plan again:"
+            f"{run.path}: a live run cannot be repeated exactly; to run the same test again:"
             f" {record.command}"
         )
     return Plan(
@@ -128,7 +128,7 @@ class Simulated:
         return pair(self.events)
 
     def states(self) -> frozenset[int]:
-        """Return the abstract states that the cluster visited, as ``--explore`` counts them."""
+        """Return the abstract states that the cluster visited: the coverage of this run."""
         return visited(self.traces, self.events)
 
     def verdicts(self, budget: Budget) -> dict[str, Verdict]:

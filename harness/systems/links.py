@@ -12,7 +12,7 @@ from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 
 
 class Proxied:
-    """A base class that implements ``Partitionable`` by proxies.
+    """A base class for systems whose link faults (``Partitionable``) are injected by proxies.
 
     Subclasses must set ``_proxies`` and ``_hides_calls``. The latter is ``None`` if proxies can
     recognize individual calls in the traffic; otherwise it is a text that says why they cannot.
@@ -28,7 +28,8 @@ class Proxied:
         """Apply ``condition`` to ``links`` until it is lifted.
 
         Raises:
-            CannotBite: The links are between nodes, and no node has ever used such a link.
+            CannotBite: The fault would have no effect: it targets links between nodes, but no node
+                has ever reached another one through a proxy.
         """
         between_nodes = all(CLIENTS not in {link.source, link.target} for link in links)
         if between_nodes and not self._proxies.carries_peers:

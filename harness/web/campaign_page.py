@@ -58,7 +58,7 @@ def sentence(summary: Summary) -> str:
         missed = f", but no {summary.missed[0]} run was made" if summary.missed else ""
         return f"Nothing wrong was found in {done}{missed}."
     undecided = summary.done - summary.counts["valid"]
-    return f"No violation was found, but {undecided:,} of {done} have no verdict."
+    return f"No violation was found, but {undecided:,} of {done} could not be judged."
 
 
 def _self_test(canary: CanarySummary | None) -> str:

@@ -66,7 +66,7 @@ class Lines:
 
 
 def lines_of(path: Path, first: int, text: str) -> Lines:
-    """Return up to ``LINES_MAX`` lines that contain ``text``, starting at line number ``first``."""
+    """Return up to ``LINES_MAX`` lines that contain ``text``; ``first`` is the line to start at."""
     shown: list[tuple[int, str]] = []
     for number, line in _decoded(path):
         if number < first or text not in line:

@@ -177,7 +177,7 @@ class ProgressReader:
 
 
 async def events_of(run: RunDirectory) -> AsyncIterator[str]:
-    """Yield a server-sent event whenever the progress has changed, until the run is over."""
+    """Yield a server-sent event whenever the run's progress changes, until the run is over."""
     follower, before = ProgressReader(run), None
     while True:
         now = follower.look()

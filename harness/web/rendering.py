@@ -32,7 +32,7 @@ def _environment() -> Environment:
 
 
 def _happened(sentence: str) -> str:
-    """Return a verdict's sentence without its first word, which the page shows in colour."""
+    """Remove a prefix such as "Invalid: " from a sentence; the page shows that word separately."""
     word, _, rest = sentence.partition(": ")
     return rest if rest and word.lower() in WORDS else sentence
 

@@ -1,7 +1,7 @@
 """The effects of each kind of fault on nodes and links, for use by checkers and reports.
 
 A journal names a fault by its kind only.  Everything that depends on the kind (what may still be
-expected of the cluster, how the fault is coloured) is derived from the one table here.
+expected of the cluster, the fault's colour in reports) is derived from the one table here.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Effect(Flag):
     """Data that the disk had confirmed as durable may be lost."""
     CHANGES_MEMBERS = auto()
     HANDS_OVER = auto()
-    """A healthy leader is replaced."""
+    """A working leader gives up its leadership to another node."""
 
 
 _EFFECTS: Final = {
@@ -54,6 +54,8 @@ _EFFECTS: Final = {
     Effect.CHANGES_MEMBERS: "remove-node",
     Effect.HANDS_OVER: "transfer-leadership",
 }
+"""Maps effects to the names of the faults that have them (see docs/faults.md), space-separated."""
+
 EFFECTS: Final = {kind: effect for effect, kinds in _EFFECTS.items() for kind in kinds.split()}
 """The effects of each kind of fault, keyed by its name in the journal."""
 
@@ -64,5 +66,5 @@ def effects_of(kind: str) -> Effect:
 
 
 def kinds_that(effect: Effect) -> frozenset[str]:
-    """Return the kinds of faults with any of these effects."""
+    """Return the kinds of faults that have at least one of the flags in ``effect``."""
     return frozenset(kind for kind, effects in EFFECTS.items() if effects & effect)

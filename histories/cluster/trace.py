@@ -64,7 +64,7 @@ class RoleChanged(TraceEvent, frozen=True, tag="role_changed"):
 
 
 class Voted(TraceEvent, frozen=True, tag="voted"):
-    """The node decided on a vote, perhaps for itself.  The vote is neither durable nor sent yet."""
+    """The node chose to vote for ``candidate``, perhaps itself; nothing is durable or sent yet."""
 
     term: int
     candidate: str
@@ -194,7 +194,7 @@ class MembershipChanged(TraceEvent, frozen=True, tag="membership_changed"):
 class SourceChosen(TraceEvent, frozen=True, tag="source_chosen"):
     """The node pulls entries from ``source`` from now on, while it is a follower.
 
-    The event is for people: no invariant depends on it.
+    The event only helps a person who reads the trace: no invariant depends on it.
     """
 
     source: str
@@ -203,8 +203,8 @@ class SourceChosen(TraceEvent, frozen=True, tag="source_chosen"):
 class PullFailed(TraceEvent, frozen=True, tag="pull_failed"):
     """The node gave up a pull from ``source``, and left its own log as it was.
 
-    If ``answered``, the source said that it lacks the node's last entry; otherwise no answer came
-    in time.  Only diagnoses use the event: no invariant depends on it.
+    If ``answered`` is true, the source replied that its log lacks this node's last entry; otherwise
+    no answer came in time.  Only diagnoses use the event: no invariant depends on it.
     """
 
     source: str

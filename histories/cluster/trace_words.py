@@ -60,6 +60,6 @@ def describe_event(event: trace.NodeEvent) -> str:
             why = "the logs do not match" if answered else "no answer"
             return f"gave up a pull from {source}: {why}"
         case trace.MembershipChanged(voters=voters):
-            return f"counts the voters {', '.join(voters)}"
+            return f"now regards {', '.join(voters)} as the voters"
         case _:
             assert_never(event)

@@ -102,8 +102,9 @@ def _next(
 ) -> tuple[Chunk, int, str]:
     """Parse the complete values at the start of ``text``.  Return (chunk, end offset, closing).
 
-    ``closing`` is the bracket that must end the file, or ""; pass it on to the next call.  The
-    opening bracket and comments are replaced by blanks, so that offsets do not change.
+    A file may wrap all its entries in one list. Then ``closing`` is the bracket that must end the
+    file; otherwise it is "". Pass the returned ``closing`` to the next call. The list's opening
+    bracket and all comments are replaced by blanks, so that offsets do not change.
     """
     whole = text
     if ";" in text:
@@ -142,7 +143,7 @@ def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tup
 
 
 def _likely_end(text: str) -> int:
-    """Return the offset of the last likely boundary between two entries; 0 if none is found."""
+    """Estimate where the last complete history entry in ``text`` ends; 0 if none is found."""
     begin = len(text)
     while (begin := text.rfind("{", 0, begin)) > 0:
         if between := _BETWEEN_MAPS.search(text, max(begin - _BETWEEN_MAX, 0), begin):

@@ -18,10 +18,10 @@ PROCESS_MAX: Final = 2**62
 
 
 class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
-    """An invocation, or the completion of one.
+    """One record of another tool's history file: an invocation or a completion.
 
     Attributes:
-        number: The position in the file, from 0, used to find the line and column of an error.
+        number: The index of the entry in the file, from 0.  Errors use it to find their line.
         process: The logical client, 0 or more.  A client with a name is given a number.
         type: "invoke", "ok", "fail" or "info".
         f: The name of the function, "" if the file gives none.

@@ -80,14 +80,14 @@ def _shown(source: TextFile, progress: Progress) -> Iterator[porcupine.Operation
             try:
                 (page,) = values(found["data"])
             except ValueError as error:
-                raise Strange("the data of the page is not JSON", number) from error
+                raise Strange("the data in Porcupine's HTML page is not JSON", number) from error
             yield from porcupine.operations_on(page, number)
             return
     raise Strange("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
 
 
 def _place(source: TextFile, format_: str, number: int, field: str) -> Place:
-    """Return the line and column of ``field`` in entry ``number`` of the file."""
+    """Return the line and column of ``field`` in the file's entry with the index ``number``."""
     if format_ in _LOGS:
         return _log(source, format_).place_of(number, field)
     if format_ in {"porcupine-page", "isolation-text"}:

@@ -47,9 +47,11 @@ Reading: TypeAlias = Exchange | LeftOut
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """The calls allowed in one kind of history: ``functions`` has their tags ("read", "txn" ...).
+    """The calls that are allowed in one kind of history.
 
-    ``steps`` has the tags of the steps allowed in a transaction.
+    Attributes:
+        functions: The names of the calls: "read", "txn" ...
+        steps: The names of the steps that a transaction may contain.
     """
 
     functions: frozenset[str]
@@ -61,7 +63,7 @@ class Vocabulary:
         return function in self.functions and self.steps.issuperset(steps)
 
     def __str__(self) -> str:
-        """Return the calls in words: "read, transfer, txn of read and write"."""
+        """List the allowed calls, separated by commas; a transaction is "txn of read and write"."""
         steps = f"txn of {' and '.join(sorted(self.steps))}"
         return ", ".join(steps if f == "txn" else f for f in sorted(self.functions))
 

@@ -23,7 +23,11 @@ _ABORTED: Final = "-1"
 
 
 def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
-    """Return a completion for each transaction.  Raises ``Strange`` if a line is not a step."""
+    """Return a completion for each transaction.
+
+    Each line must be one read or write, such as ``r(key,value,session,transaction)``. Any other
+    line that is not blank raises ``Strange``.
+    """
     transactions: dict[tuple[str, ...], list[list[Data]]] = {}
     first_lines: dict[tuple[str, ...], int] = {}
     written: set[tuple[int, int]] = set()

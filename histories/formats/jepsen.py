@@ -1,4 +1,4 @@
-"""Histories as Jepsen, Knossos, Elle and Maelstrom store them, one map per entry.
+"""Read the history files of Jepsen, Knossos, Elle and Maelstrom, which have one map per entry.
 
 The maps are EDN or JSON:
 
@@ -24,7 +24,7 @@ TYPES: Final = ("invoke", "ok", "fail", "info")
 
 
 class Strange(Exception):
-    """A value in the file is not a valid entry.  ``field`` names the wrong field, or is ""."""
+    """A record in a history file is not valid.  ``field`` names the bad field, or is ""."""
 
     def __init__(self, problem: str, number: int, field: str = "") -> None:
         super().__init__(problem)
@@ -35,12 +35,12 @@ class Strange(Exception):
 
 @dataclass(slots=True)
 class Jepsen:
-    """A reader that converts Jepsen's maps to entries.
+    """A reader that converts the records of a Jepsen history to ``HistoryEntry`` objects.
 
     Attributes:
         renamed: Maps function names in the file to the names to use instead.
-        clients: A temporary negative process number for each client that has a name instead of a
-            number.
+        clients: A negative placeholder for each client that has a name instead of a number.
+            ``numbered`` replaces it at the end, when it is known which numbers are free.
         nemesis: The entries of the nemesis that were read so far.
         fractional: The numbers of the entries with a fractional time, which is taken as seconds.
     """
@@ -54,8 +54,8 @@ class Jepsen:
         """Yield the entries of clients; add those of the nemesis to ``nemesis``.
 
         Args:
-            maps: Consecutive maps of the file, with their numbers.  They may be entries already
-                (see ``UsualOnLists``).
+            maps: Consecutive records of the file, each with its index.  A record is a dict, or
+                already a ``HistoryEntry`` if the fast path decoded it (see ``UsualOnLists``).
 
         Raises:
             Strange: A map is not what Jepsen writes.
@@ -82,7 +82,7 @@ class Jepsen:
                 named = f"{in_words(kind)[:60]!r} is not one of {', '.join(TYPES)}"
                 raise Strange("the entry has no type" if kind is None else named, number, "type")
             if f is not None and type(f) is not str:
-                raise Strange("is not the name of a function", number, "f")
+                raise Strange("must be the name of a call, such as read", number, "f")
             yield HistoryEntry(
                 number=number,
                 process=process,
@@ -96,9 +96,10 @@ class Jepsen:
             )
 
     def in_one_unit(self, entries: list[HistoryEntry]) -> list[HistoryEntry]:
-        """Convert whole-number times from seconds to nanoseconds, if the file uses seconds.
+        """Return ``entries`` with all times in nanoseconds.
 
-        A file is taken to use seconds if any of its times has a fraction.
+        A time with a fraction is taken as seconds, and was converted when it was read. If the file
+        has any such time, its whole-number times are seconds too, and are converted here.
         """
         if not self.fractional:
             return entries
@@ -132,7 +133,7 @@ class Jepsen:
 
 
 def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
-    """Convert a map of the nemesis to an entry, without validation: no verdict depends on it."""
+    """Convert a record of the nemesis process to an entry, unchecked: no verdict depends on it."""
     time = entry.get("time")
     return HistoryEntry(
         number=number,
@@ -150,14 +151,17 @@ _FIELDS: Final = ("process", "type", "f", "time", "key")
 
 
 def _nanoseconds(time: Data) -> int | None:
-    """Convert a float time to nanoseconds.  A time with a fraction is taken to be in seconds."""
+    """Convert a float time to nanoseconds: 1.5 is taken as seconds, but 2.0 is left as 2."""
     if not isinstance(time, float) or not math.isfinite(time):
         return None
     return int(time) if time.is_integer() else round(time * 1e9)
 
 
 def numbered(entries: list[HistoryEntry]) -> list[HistoryEntry]:
-    """Replace the temporary negative numbers of clients by unused process numbers."""
+    """Give an unused process number to each client that has a name instead of a number.
+
+    Until now, such clients have had negative placeholders (see ``Jepsen.clients``).
+    """
     if min((entry.process for entry in entries), default=0) >= 0:
         return entries
     free = max(entry.process for entry in entries) + 1

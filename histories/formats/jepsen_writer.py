@@ -114,9 +114,9 @@ def _of_op(op: Op, end: Nanos, *, is_bank: bool) -> Iterator[_Line]:
 
 
 def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
-    """Yield an ``:assign`` before each poll that does not resume at its process's last offset.
+    """Yield an ``:assign`` before each poll that does not continue where its process left off.
 
-    The ``:assign`` names no log, which resets the position of the process in every log.
+    The ``:assign`` has an empty list of logs, so the process forgets its position in every log.
     """
     ends: dict[ProcessId, dict[str, int]] = {}
     for op in ops:
@@ -132,7 +132,7 @@ def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
             answered = (step for step in op.call.micro if isinstance(step, Read | Send | Poll))
             for step, answer in zip(answered, op.outcome.values, strict=True):
                 if isinstance(step, Poll) and isinstance(answer, tuple) and answer:
-                    assert isinstance(answer[-2], int), "a message has its offset before it"
+                    assert isinstance(answer[-2], int), "a poll returns (offset, element) pairs"
                     known[step.key] = answer[-2] + 1
 
 

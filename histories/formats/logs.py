@@ -77,7 +77,7 @@ class LogFile:
         """Return where ``field`` starts in entry ``number``; if absent, where the entry starts."""
         line = next(islice(self.source.lines(), number, None))
         parts = self._pattern.fullmatch(line)
-        assert parts is not None, "the line matched when the file was first read"
+        assert parts is not None, "the line no longer parses: has the file changed?"
         known = field in parts.groupdict() and parts[field] is not None
         return Place(number + 1, parts.start(field if known else "process") + 1)
 
@@ -111,7 +111,7 @@ class LogFile:
             except (ValueError, RecursionError) as error:
                 place = Place(number + 1, parts.start("value") + 1)
                 raise self.source.broken("is not EDN", place, "value") from error
-        raise AssertionError("each value can be read by itself, but not all of them together")
+        raise AssertionError("these lines' EDN values parse one by one, but not when joined")
 
 
 def _is_nemesis(parts: re.Match[str]) -> bool:

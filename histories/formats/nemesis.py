@@ -29,15 +29,17 @@ _ENDED_BY: Final = {
     "strobe-clock": ("reset-clock",),
     "partition": ("heal",),
 }
-"""Maps a function that starts a fault to those that stop it.  "stop-X" also stops "start-X"."""
+"""Maps each ``:f`` that starts a fault to those that stop it.  "stop-X" also stops "start-X"."""
 
 
 @dataclass(slots=True)
 class _Fault:
     """A fault whose entries are still being read.
 
-    ``begun`` is the first entry of the action that starts the fault, and ``told`` its latest entry.
-    ``undone`` is the latest entry of the action that stops the fault.
+    Attributes:
+        begun: The first entry of the nemesis action that starts the fault.
+        told: The latest entry of that same action; it usually says which nodes were hit.
+        undone: The latest entry of the action that stops the fault.
     """
 
     begun: HistoryEntry
@@ -63,8 +65,8 @@ def faults_of(
 
     Args:
         nemesis: The entries of the nemesis, in the order of the file.
-        clients: The entries of the clients, in the order of the file. Without any, no faults are
-            returned.
+        clients: The entries of the clients, in the order of the file. A fault's time is derived
+            from the client entry next to it, so there are no faults without them.
         times: The times of the clients' entries.
     """
     if not clients:

@@ -21,7 +21,7 @@ from hearsay.histories.formats.forms.base import in_words, is_integer
 from hearsay.histories.formats.jepsen import Strange, numbered
 
 PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
-"""Matches the line of the page that has the history."""
+"""Matches the line that holds the history in an HTML visualization written by Porcupine."""
 
 _DESCRIBED: Final = re.compile(
     r"(?P<f>[A-Za-z][\w-]*)\s*\((?P<given>.*?)\)(?:\s*->\s*(?P<told>.*))?", re.DOTALL
@@ -41,7 +41,7 @@ _WRITES: Final = frozenset({"put", "write", "set", "append"})
 _LOOKUPS: Final = frozenset({"contains", "remove", "delete"})
 _TAKES: Final = frozenset({"dequeue", "pop"})
 _QUESTIONS: Final = _READS | _LOOKUPS | _TAKES
-"""Functions for which false is an answer.  For all others it means that the call failed."""
+"""The calls for which false is a real answer.  For all others it means that the call failed."""
 
 
 class Operation(NamedTuple):
@@ -64,13 +64,13 @@ def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
         fields = _fields(value)
         called, returned = fields.get("call"), fields.get("return")
         if not is_integer(called) or not is_integer(returned):
-            raise Strange("an operation needs its Call and Return in nanoseconds", number)
+            raise Strange("an operation needs the fields Call and Return, in nanoseconds", number)
         asked, told = _fields(fields.get("input")), fields.get("output")
         f = _first(asked, "op", "f", "kind", "type", "method")
         if is_integer(f) and 0 <= f < len(_NUMBERED):
             f = _NUMBERED[f]
         if not isinstance(f, str):
-            raise Strange("an Input needs its Op: get, put, append, cas ...", number, "Input")
+            raise Strange("the field Op is missing: get, put, append, cas ...", number, "Input")
         key = _first(asked, "key", "k")
         outputs = _fields(told) if isinstance(told, dict) else {"value": told}
         client = fields.get("clientid")
@@ -88,14 +88,16 @@ def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
 
 
 def operations_on(page: Data, line: int) -> Iterator[Operation]:
-    """Yield the operations that a page shows; ``line`` is the index of the line with its data.
+    """Yield the operations in an HTML visualization written by Porcupine.
+
+    ``page`` is the JSON data embedded in the HTML, and ``line`` the index of the line that has it.
 
     Raises:
-        Strange: The page has no history, or describes its operations in a way that is not known.
+        Strange: The data has no history, or describes its operations in an unknown way.
     """
     partitions = page.get("Partitions") if isinstance(page, dict) else page
     if not isinstance(partitions, list):
-        raise Strange("the page has no history", line)
+        raise Strange("Porcupine's HTML page contains no history", line)
     for at, partition in enumerate(partitions):
         shown = partition.get("History") if isinstance(partition, dict) else None
         for value in shown if isinstance(shown, list) else ():
@@ -167,7 +169,11 @@ def _first(fields: Mapping[str, Data], *names: str) -> Data:
 
 
 def _versioned(fields: Mapping[str, Data]) -> Data:
-    """Return the payload of an Input or Output: a value, [value, version] or [expected, new]."""
+    """Return the value in the "Input" or "Output" object of a Porcupine operation.
+
+    The result is [value, version] if the object has a version, [expected, new] for a
+    compare-and-set, and ``None`` if the key was not found.
+    """
     if fields.get("exists") is False or fields.get("found") is False:
         return None
     value, version = _first(fields, "value", "v", "val", "arg"), fields.get("version")
@@ -177,9 +183,10 @@ def _versioned(fields: Mapping[str, Data]) -> Data:
 
 
 def _answer(f: str, outputs: Mapping[str, Data]) -> Data:
-    """Return the answer in the Output of a call of ``f``.
+    """Return the answer in the "Output" object of a call of the function ``f``.
 
-    For a write, the result is ``False`` if the Output says so, and otherwise ``None``.
+    A write has no answer, so it gives ``None``, unless its output is false: that means that it
+    failed, and gives ``False``.
     """
     if f in _LOOKUPS:
         return _first(outputs, "found", "exists", "value", "v", "val")

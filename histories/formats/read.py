@@ -33,9 +33,9 @@ FORMATS: Final = (
 
 _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
-"""The longest line, in characters, in which an error's column is searched; the search is slow."""
+"""Errors get a column only in lines of up to this many characters, since finding it is slow."""
 _SCANNED_FROM: Final = 2**24
-"""The journal size in bytes from which it pays to load the compiled parser, ``journal_scanner``."""
+"""Journals of at least this many bytes are worth loading the compiled ``journal_scanner`` for."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +150,7 @@ _BEGINNINGS: Final = tuple(
 
 
 def _journal(source: TextFile, progress: Progress) -> Reading:
-    """Read a journal of our own; a large one is parsed straight into arrays if possible."""
+    """Read one of Hearsay's journals; a large one is parsed straight into arrays if possible."""
     if source.is_packed():
         return _packed_journal(source, progress)
     path = source.path

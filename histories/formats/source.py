@@ -32,7 +32,7 @@ A file may always unpack to ``_UNPACKED_FREE`` bytes.
 
 _JOURNAL: Final = "journal.jsonl"
 IN_STORE: Final = ("history.edn", "history.edn.gz", "history.txt", "jepsen.log", "latest")
-"""The names to look for in a Jepsen store, in order of preference; "latest" links to a run."""
+"""The names to look for among Jepsen's results, best first; "latest" links to a run directory."""
 
 Progress: TypeAlias = Callable[[int], None]
 """A callback that receives the number of bytes read since its last call."""
@@ -57,7 +57,7 @@ BEGINNING: Final = Place(1, 1)
 
 
 def file_of(path: Path) -> Path:
-    """Return the history file in a directory, such as that of a test in a Jepsen store.
+    """Return the history file in a directory, such as the results directory of a Jepsen test.
 
     Return any other path as it is.
 
@@ -131,7 +131,8 @@ class TextFile:
                     progress(taken - before)
                     if unpacked > max(_UNPACKED_FREE, _UNPACKED_TIMES * taken):
                         raise self.broken(
-                            f"unpacks to over {_UNPACKED_TIMES} times its size: not a history"
+                            f"the file unpacks to over {_UNPACKED_TIMES} times its size,"
+                            " which is implausible for a history"
                         )
                     if (nul := piece.find("\0")) >= 0:
                         raise self.broken(

@@ -6,8 +6,8 @@ The entries of a file come in some order, and usually have timestamps.  There ar
    concurrent.
 2. They disagree by up to ``SLACK_NS``, because threads write events a moment after measuring their
    times.  Then a call counts as earlier than another only if both order and times say so.
-3. They disagree by more, because lines were written when calls had ended, or by several writers.
-   Then only the times count.
+3. They disagree by more, because a call's invocation was written only after the call had ended, or
+   because there were several writers. Then only the times count.
 """
 
 from __future__ import annotations
@@ -23,12 +23,15 @@ from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 
 SLACK_NS: Final = 1_000_000
-"""The longest tolerated delay between an event and the writing of its entry, in nanoseconds."""
+"""The most, in nanoseconds, by which a timestamp may lag behind those of earlier entries.
+
+If one lags further, the order of the file is ignored, and only the timestamps count.
+"""
 
 YEARS_NS: Final = 10**17
 """About three years.  Larger times are taken for wall-clock times, and shifted to begin at 0."""
 
-UNTIMED: Final = "The file gives no times: events are numbered in its order, from 0."
+UNTIMED: Final = "The file gives no times: events are numbered in file order, from 0."
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +39,8 @@ class Times:
     """The time of each entry.
 
     Attributes:
-        of: Nanoseconds from 0 on, one for each entry.
-        measured: True if they are the times of the file. Otherwise they only give the order.
+        of: ``of[i]`` is the time of entry i, in nanoseconds; never negative.
+        measured: True if the times come from the file. Otherwise they only give the order.
         note: A sentence about how the times were changed, or "".
     """
 
@@ -80,16 +83,17 @@ def times_of(entries: Sequence[HistoryEntry], *, in_order: bool = True) -> Times
         latest -= earliest
     if latest >= FOREVER:
         last = entries[told.index(latest)]
-        raise Unreadable("is more than 292 years after the first entry", last, "time")
+        raise Unreadable("is more than 292 years (2**63 ns) after the first entry", last, "time")
     if ordered:
         return Times(told, measured=True, note="")
     return _mended(entries, told, in_order=in_order)
 
 
 def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool) -> Times:
-    """Return the times to use when the file's times, ``told``, contradict the order of entries.
+    """Return the times to use when the timestamps, ``told``, contradict the order of the file.
 
-    These are cases 2 and 3 of the module's docstring.
+    If they disagree by at most ``SLACK_NS``, the calls' intervals are widened to allow for both
+    orders. If they disagree by more, or ``in_order`` is false, only the timestamps count.
     """
     own = _in_order_of_processes(entries, told)
     if not in_order:
@@ -100,7 +104,7 @@ def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool)
         return Times(
             own,
             measured=True,
-            note=f"{len(late):,} entries are out of time order by up to {max(late) / 1e9:,.3f} s: "
+            note=f"{len(late):,} timestamps are out of order by up to {max(late) / 1e9:,.3f} s: "
             "events are ordered by their times, not by their position in the file.",
         )
     return Times(_widened(entries, own, latest), measured=True, note="")
@@ -123,7 +127,8 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
                     if entry.type == "invoke"
                     else "got an answer before it made the call"
                 )
-                + f": this entry is {(before - time) / 1e9:,.3f} s earlier than its previous one",
+                + f": this entry is {(before - time) / 1e9:,.3f} s earlier than"
+                " the previous entry of that process",
                 entry,
                 "time",
             )
@@ -135,11 +140,11 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
 def _widened(
     entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
 ) -> list[int]:
-    """Extend the calls' intervals, so that one precedes another only if order and times agree.
+    """Extend the calls' intervals: one precedes another only if file order and timestamps agree.
 
-    The result has a new time for each entry. An invocation gets the earliest time of itself and all
-    later entries; a completion gets the latest time of itself and all earlier entries. But calls of
-    one process are never made to overlap, so back-to-back calls might not be widened at all.
+    The result has a new time for each entry. An invocation moves back to the earliest timestamp
+    from there to the end of the file. A completion moves forward to the latest timestamp so far.
+    Neither moves past a neighbouring call of the same process.
 
     ``own`` has the time of each entry, and ``latest`` the running maximum of ``own``.
     """

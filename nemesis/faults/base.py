@@ -99,6 +99,9 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         raise NotImplementedError
 
     def unsuited(self, system: Any) -> str | None:
-        """Return why ``system`` cannot support the fault even with all ``needs``, or ``None``."""
+        """Return why the fault cannot work on ``system``, or ``None`` if it can.
+
+        This covers reasons other than a missing interface; ``self.needs`` lists the interfaces.
+        """
         del system
         return None

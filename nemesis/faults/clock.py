@@ -47,8 +47,9 @@ class ClockFault(NodeFault, frozen=True):
 class BumpClock(ClockFault, frozen=True, tag="bump-clock"):
     """A fault that sets the target's clocks forward or back.
 
-    A negative ``offset_ns`` sets a clock back, which means that it stands still for that long.
-    Undoing the fault does not correct the clock: it runs on from the time that it shows.
+    A negative ``offset_ns`` sets a clock back. The clocks of Hearsay's own nodes cannot run
+    backwards, so they stand still for that long instead. Undoing the fault does not correct the
+    clock: it runs on from the time that it shows.
     """
 
     offset_ns: int

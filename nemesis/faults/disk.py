@@ -42,8 +42,8 @@ class LosePower(EndingFault, frozen=True, tag="lose-power"):
 class FlipBit(NodeFault, frozen=True, tag="flip-bit"):
     """A fault that kills the target and damages something that was durable on its disk.
 
-    When the node is started again, it must find the damage: it may refuse to start, or be rebuilt
-    from the others.
+    When the target is started again, it must detect the damage. It may then refuse to start, or
+    recover its data from the other nodes.
     """
 
     needs = (Damageable, Killable)

@@ -79,18 +79,19 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
         return Evidence(where if self.how == CUT else f"{said.words}: {where}")
 
     def in_words(self, shape: str) -> str:
-        """Return the description ``shape``; append the links' condition if it is not a cut."""
+        """Describe the partition: the text ``shape``, plus the links' condition unless cut."""
         return (
             shape
             if self.how == CUT
-            else f"{shape}; instead of a cut: {describe_condition(self.how)}"
+            else f"{shape}; instead of cutting links: {describe_condition(self.how)}"
         )
 
 
 class LeaderSide(Enum):
     """The side of a partition on which the leader is put.
 
-    If both halves have the same size, the first half counts as the minority.
+    If both halves have the same size, the one that is recorded as the fault's target counts as the
+    minority.
     """
 
     ANY = "any"
@@ -136,7 +137,7 @@ class MajoritiesRing(Partition, frozen=True, tag="majorities-ring"):
     nodes_min = partition.RING_MIN
 
     def describe(self) -> str:
-        return self.in_words("let each node hear another majority")
+        return self.in_words("let each node hear a different majority")
 
     def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
         order = _shuffled(scene)
@@ -182,7 +183,7 @@ class OneWay(Partition, frozen=True, tag="one-way"):
 class Shun(Partition, frozen=True, tag="shun"):
     """A partition in which the leader and the target's nodes do not hear each other.
 
-    All other links work. If ``target`` is chosen at random, the leader is not a candidate.
+    All other links work. A random ``target`` is drawn from the nodes other than the leader.
     """
 
     target: Target
@@ -261,7 +262,10 @@ class FlappingPrimary(LinkFault, frozen=True, tag="flapping-primary"):
         return together([await system.lift(part, how) for how, part in self.parts(links)])
 
     def parts(self, links: frozenset[Link]) -> Iterator[tuple[Flapping, frozenset[Link]]]:
-        """Yield, for each node, a ``Flapping`` that isolates it in its turn, and its links."""
+        """Yield one pair for each node: (a ``Flapping`` condition, the links of that node).
+
+        The conditions take turns, so that the nodes are isolated one after the other.
+        """
         nodes = sorted({link.source for link in links})
         for turn, node in enumerate(nodes):
             alone = partition.isolate([NodeId(other) for other in nodes], [NodeId(node)])
@@ -359,7 +363,7 @@ class BadWeather(Imposed, frozen=True, tag="weather"):
 
     def describe(self) -> str:
         whom, chances = describe_target(self.target), describe_condition(self.condition)
-        return f"bad weather around {whom}: {chances}"
+        return f"unreliable links around {whom}: {chances}"
 
     def aim(self, scene: Scene) -> tuple[Resolved, frozenset[Link]]:
         hit = scene.resolve(self.target)
@@ -391,11 +395,14 @@ def _shuffled(scene: Scene) -> list[NodeId]:
 def _with_leader(
     order: list[NodeId], side: LeaderSide, leader: NodeId | None
 ) -> tuple[list[NodeId], str]:
-    """Return ``order`` with the leader moved to the half that ``side`` names, and a note on it."""
+    """Move the leader to the half of ``order`` that ``side`` names.
+
+    Return the new order, and a note for the journal that says where the leader was put.
+    """
     if side is LeaderSide.ANY:
         return order, ""
     if leader is None:
-        return order, "random halves, because no leader is known"
+        return order, "split the nodes at random, because no leader is known"
     others = [node for node in order if node != leader]
     if side is LeaderSide.MINORITY:
         return [leader, *others], "leader in the smaller half"

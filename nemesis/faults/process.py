@@ -1,4 +1,4 @@
-"""The faults of processes."""
+"""Faults that hit a node's operating-system process: kill, terminate, pause and crash."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class Pause(NodeFault, frozen=True, tag="pause"):
     async def undo(self, nodes: Sequence[NodeId], system: Pausable) -> Evidence:
         silent = [Evidence(effect=await system.resume(node)) for node in nodes]
         effect = together(silent).effect
-        spoke = ", but they kept answering while paused" * (effect is False)
+        spoke = ", but the pause did not stop their messages" * (effect is False)
         return Evidence(f"resumed {', '.join(nodes)}{spoke}", effect)
 
 
@@ -113,7 +113,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash-at"):
         return Evidence(f"restarted {', '.join(ended)}", effect=True)
 
     def _when(self) -> str:
-        return f"before effect {self.count} ({self.moment.value})"
+        return f"at crash point '{self.moment.value}' (occurrence {self.count})"
 
 
 ProcessFault: TypeAlias = Kill | Terminate | Pause | CrashAt

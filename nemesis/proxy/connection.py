@@ -77,12 +77,18 @@ class _Pipe:
 
     @property
     def swallows(self) -> bool:
-        """Return whether incoming data is dropped: the link is cut, or the source is deserted."""
+        """Return whether incoming data is dropped, because the link is cut or half-open.
+
+        Half-open (``deserted``) means that we reset the sink socket without telling the source.
+        """
         return self.gate.cut or self.deserted
 
     @property
     def must_be_silent(self) -> bool:
-        """Return whether the source must not see a reset, as the link is cut or half-open."""
+        """Return whether the sender must not get a TCP reset now.
+
+        A reset would reveal that the link is cut or half-open, and these faults must be silent.
+        """
         return self.gate.cut or (self.deserted and self.gate.half_open)
 
     def readable(self) -> None:
@@ -119,7 +125,7 @@ class _Pipe:
             self._connection.put_into_relay(self, data)
 
     def put(self, data: memoryview) -> None:
-        """Send ``data`` to the sink; buffer it if the gate delays it or the sink is not ready."""
+        """Send ``data`` on; buffer it if a fault delays it or the sink socket cannot take it."""
         gate = self.gate
         if self.swallows:
             gate.counts.bytes_dropped += len(data)
@@ -137,7 +143,10 @@ class _Pipe:
         self._hold(hold_s, memoryview(bytes(data)))
 
     def _send(self, data: memoryview) -> int:
-        """Send ``data`` and return how many bytes the kernel took; close the sink if it is gone."""
+        """Write ``data`` to the sink socket, and return how many bytes it took.
+
+        If the write fails, close that socket and return 0.
+        """
         try:
             count = self._sink.socket.send(data)
         except (BlockingIOError, InterruptedError):
@@ -165,7 +174,7 @@ class _Pipe:
             self._hold(self.gate.hold_end_s(self._loop.time()), ending)
 
     def flush(self) -> None:
-        """Write the buffered data that is due to the sink, in order, until the sink is full."""
+        """Write buffered data whose delay is over, in order, until the sink socket is full."""
         while self._held and self._sink.ready and not self._sink.closed:
             release_at, item = self._held[0]
             if release_at > self._loop.time():
@@ -221,7 +230,10 @@ class _Pipe:
         self.flush()
 
     def drop_held(self) -> None:
-        """Drop the buffered data because the link was cut; any loss damages the connection."""
+        """Drop the buffered data, because the link was cut or made half-open.
+
+        If anything is lost, the connection is marked ``damaged``, and is reset when the fault ends.
+        """
         if self._held:
             self.gate.counts.bytes_dropped += self.held_bytes
             self._connection.damaged = True
@@ -229,7 +241,7 @@ class _Pipe:
         self.watch()
 
     def desert(self) -> None:
-        """Reset the sink without telling the source, which leaves the connection half-open."""
+        """Make the connection half-open: reset the receiver's socket, but not the sender's."""
         if self._sink.closed or self.swallows:
             return
         self.gate.counts.connections_deserted += 1
@@ -239,7 +251,7 @@ class _Pipe:
         self.drop_held()
 
     def forget(self) -> None:
-        """Drop the held data and cancel the timer."""
+        """Drop the buffered data, and cancel the timer that would have sent it."""
         self._held.clear()
         self.held_bytes = 0
         self._set_timer(None)
@@ -326,16 +338,20 @@ class Connection:
         return self.forward.must_be_silent or self.backward.must_be_silent
 
     def desert(self, gate: Gate) -> None:
-        """Make the connection half-open: close it at the target of ``gate``'s link only.
+        """Make the connection half-open: reset one end, and do not tell the other.
 
-        The source of that link is not told.
+        ``gate`` stands for a one-way link from A to B. The end at B is reset.
         """
         (self.forward if gate is self.forward.gate else self.backward).desert()
 
     # --- calls -----------------------------------------------------------------------
 
     def put_into_relay(self, pipe: _Pipe, data: memoryview) -> None:
-        """Give ``data`` from ``pipe`` to the relay, and pass on what the relay has to send."""
+        """Pass ``data``, read by ``pipe``, through the relay that injects faults of calls.
+
+        The relay splits the bytes into calls, and may drop, repeat or delay each. Its output is
+        then sent to the client and the server.
+        """
         assert self.relay is not None
         now = asyncio.get_running_loop().time()
         try:
@@ -385,7 +401,7 @@ class Connection:
     # --- its end ---------------------------------------------------------------------
 
     def lose(self, end: Endpoint) -> None:
-        """Close the endpoint ``end`` after a reset or refusal; tell the other side if possible."""
+        """Close a socket whose peer reset or refused it; tell the other side if possible."""
         end.abort()
         outgoing, incoming = (
             (self.forward, self.backward) if end is self._near else (self.backward, self.forward)

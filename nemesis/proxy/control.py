@@ -52,22 +52,24 @@ class _Imposed:
     condition: Condition
     before: dict[Link, LinkCounts]
     timer: asyncio.TimerHandle | None = None
-    """The timer for the next period of a ``Flapping``; ``cuts`` says whether links are cut now."""
+    """The timer that begins the next period, if the condition is a ``Flapping``."""
     cuts: bool = False
+    """True while a ``Flapping`` has the links cut."""
 
 
 class ProxyLayer:
     """All proxies of a cluster.  Systems use it to implement ``Partitionable``.
 
-    There is a proxy from every node, and from the clients, to every other node. A proxy's
-    connections use two links: one for requests, and the opposite one for answers. So a fault on the
-    link from A to B hits the requests in A's proxy to B, and the answers in B's proxy to A.
+    Each node has one proxy for each of its callers: every other node, and the clients together. A
+    proxy's connections use two links: one for requests, and the opposite one for answers. So a
+    fault on the link from A to B hits the requests in A's proxy to B, and the answers in B's proxy
+    to A.
 
     A node may have several services, each at a port of its own; they share the links of their node.
     If nodes exchange addresses, each service needs an address that is the same for all callers
     (``shared_address``). The layer then finds out who connects, and uses the proxy of that pair.
 
-    Every change takes effect before its call returns, and no call suspends.  After a ``Cut`` no
+    Every change takes effect before its method returns, and no method suspends.  After a ``Cut`` no
     byte is passed on, whether it was buffered here or arrives later.  The target may still read
     what the kernel accepted before the cut: the content of its receive buffer and, if that is full,
     one more segment (64 KiB at most). The layer belongs to the event loop that runs when it is
@@ -84,7 +86,9 @@ class ProxyLayer:
         opener: Opener | None = None,
         has_lines: bool = False,
     ) -> None:
-        """Open a listening port for every pair; ``retarget`` later says where each node listens.
+        """Open a proxy port for each pair of a caller (a node, or the clients) and a node.
+
+        Call ``retarget`` later to say where each node really listens.
 
         Args:
             nodes: The names of the nodes.
@@ -92,8 +96,8 @@ class ProxyLayer:
             multiplexed: The parser for streams that carry many calls, if the system has such
                 streams.
             services: The names of the services that every node has.
-            opener: A function that finds the node behind an accepted socket. Without it there are
-                no shared addresses.
+            opener: A function that tells which node opened an accepted socket. It is needed if all
+                callers reach a node at one address (``shared_address``).
             has_lines: True if nodes send each other one message per line of text.
 
         Raises:
@@ -166,7 +170,7 @@ class ProxyLayer:
             proxy.retarget(host, port)
 
     def untarget(self, node: str) -> None:
-        """Record that ``node`` listens nowhere: new connections to it are refused."""
+        """Record that ``node`` has stopped listening: new connections to it are refused."""
         for proxy in self._toward(node):
             proxy.untarget()
 
@@ -205,8 +209,9 @@ class ProxyLayer:
 
         A ``Cut`` is silent: connections are still accepted. While the link to the target is cut,
         the proxy does not connect to the target; while the link back is cut, it discards the
-        target's data. A condition on single calls first breaks the connections that have no relay,
-        because calls can only be parsed from the first byte of a connection.
+        target's data. Some conditions drop or delay single calls. They begin by breaking the
+        connections whose calls are not yet being parsed, because parsing must start at a
+        connection's first byte.
         """
         gates = [self._gate(link) for link in sorted(frozenset(links))]
         imposed = _Imposed(
@@ -221,8 +226,8 @@ class ProxyLayer:
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         """Undo one ``impose`` with the same ``links`` and ``condition``; other conditions stay.
 
-        Delayed data is delivered now. A connection is reset if it lost data or a close, or was
-        opened during a cut; other connections stay open.
+        Delayed data is delivered now. A connection is reset if it lost data, or if it was opened or
+        closed at one end during a cut; other connections stay open.
 
         Return what happened on the links while the condition was active, and whether it affected
         any traffic.
@@ -232,7 +237,7 @@ class ProxyLayer:
             if imposed.links == wanted and imposed.condition == condition:
                 break
         else:
-            return Evidence("this condition was not active", effect=False)
+            return Evidence("nothing to undo: the fault was not active", effect=False)
         self._imposed.remove(imposed)
         if isinstance(condition, Flapping):
             self._stop_flapping(imposed)
@@ -309,7 +314,11 @@ class ProxyLayer:
             proxy.mend()
 
     def _accept_shared(self) -> None:
-        """Accept pending connections (see ``shared_address``) while a fault is still active."""
+        """Accept the connections that are waiting at the ports of ``shared_address``.
+
+        Call this just before lifting a condition, so that it still affects the connections that
+        were opened while it was active.
+        """
         for listener in self._shared.values():
             listener.accept()
 

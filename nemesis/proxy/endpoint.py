@@ -9,10 +9,11 @@ from collections.abc import Callable
 from typing import Final
 
 UNSENT_MAX: Final = 16384
-"""The number of unsent bytes that the kernel may hold for a target that does not read.
+"""The limit on unsent bytes in a socket's send buffer (``TCP_NOTSENT_LOWAT``).
 
-A cut cannot recall bytes that the kernel has already accepted. This limit keeps them to one segment
-(64 KiB at most) instead of megabytes.
+Cutting a link cannot recall bytes that the operating system has already accepted. Without a limit,
+they could be megabytes. The limit is not exact: the buffer may still take a whole TCP segment, up
+to 64 KiB.
 """
 
 _LINGER_NOT: Final = struct.pack("ii", 1, 0)
@@ -49,7 +50,7 @@ class Endpoint:
 
     @property
     def socket(self) -> socket.socket:
-        assert self._socket is not None, "the endpoint was never attached"
+        assert self._socket is not None, "the endpoint has no socket: call attach() first"
         return self._socket
 
     def watch_read(self, callback: Callable[[], None] | None) -> None:

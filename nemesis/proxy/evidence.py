@@ -30,7 +30,7 @@ _SAID: Final = (
     ("bytes_dropped", "dropped", "byte"),
     ("connections_unheard", "ignored", "connection"),
     ("bytes_delayed", "delayed", "byte"),
-    ("ends_delayed", "delayed the end of", "connection"),
+    ("ends_delayed", "delayed the closing of", "connection"),
     ("connections_deserted", "closed one side of", "connection"),
     ("connections_refused", "refused", "connection"),
     ("requests_dropped", "dropped", "request"),
@@ -42,7 +42,7 @@ _SAID: Final = (
     ("replies_delayed", "delayed", "reply"),
     ("connections_broken", "broke", "connection"),
 )
-"""The wording of summaries, as rows of (field of ``LinkCounts``, verb, noun)."""
+"""The words for each counter of a link, as (field of ``LinkCounts``, verb, noun)."""
 
 _MEDDLED: Final = {
     Meddling.DROP_REQUEST: "requests_dropped",
@@ -55,13 +55,16 @@ _MEDDLED: Final = {
 
 
 def evidence_of(condition: Condition, since: Sequence[LinkCounts]) -> Evidence:
-    """Describe the effect of ``condition``; ``since`` has each link's counts since it began."""
+    """Describe the effect of ``condition`` on its links.
+
+    ``since`` has one item per link: what was counted there while the condition was active.
+    """
     met = any(getattr(did, name) for did in since for name in _proofs(condition))
     return Evidence(summary(since), effect=True) if met else UNMET
 
 
 def summary(since: Sequence[LinkCounts]) -> str:
-    """Return what happened on links in words, such as "dropped 812 bytes on 4 links"."""
+    """Describe the counts of several links in one text: "dropped 812 bytes on 4 links"."""
     did = [
         _total(word, [getattr(counts, name) for counts in since], unit)
         for name, word, unit in _SAID

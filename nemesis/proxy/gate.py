@@ -40,7 +40,7 @@ class LinkCounts:
         bytes_delayed: Bytes delayed by latency or a rate limit, even if they were dropped later.
         ends_delayed: Connection closes that were delivered late.
         connections_opened: Connections accepted from the link's source.
-        connections_refused: Accepted connections that were refused immediately.
+        connections_refused: New connections that the proxy reset at once.
         connections_unheard: Connections opened while this link was cut, and therefore never
             answered.
         connections_broken: Connections aborted by a reset or a refusal, or on healing because they
@@ -48,7 +48,7 @@ class LinkCounts:
         connections_deserted: Connections closed at the link's target without its source learning of
             it.
         requests_dropped, requests_repeated, requests_delayed, requests_overtaken, requests_failed:
-            Requests from the link's source that were hit in each of these ways.
+            Requests from the link's source that a fault dropped, repeated, and so on.
         replies_dropped: Replies lost because of a condition on this link: replies to the source's
             calls (``DROP_REPLY``), or replies that the source sent (``Weather``).
         replies_delayed: Replies of the link's source that were delayed.
@@ -180,7 +180,7 @@ class Gate:
         return hold
 
     def hold_end_s(self, now: float) -> float:
-        """Return how many seconds to delay the close of a connection, if it arrives now."""
+        """Return how many seconds to wait before passing on a close that arrives at ``now``."""
         self.counts.ends_delayed += bool(self._slow_close_s)
         return self.hold_s(0, now) + self._slow_close_s
 

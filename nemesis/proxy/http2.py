@@ -50,13 +50,14 @@ OUR_OWN: Final = frozenset(
         SettingsFrame.MAX_FRAME_SIZE,
     }
 )
-"""The HTTP/2 settings that concern only one side of the relay, and so are not forwarded."""
+"""The HTTP/2 settings that the proxy agrees on with each peer separately, and never forwards."""
 
 KNOWN_SETTING_MAX: Final = 0xFF
-"""Settings whose identifier is higher than this are not forwarded.
+"""HTTP/2 settings whose identifier is higher than this are not forwarded.
 
-Hyperframe writes only the lowest byte of an identifier. Higher identifiers belong to extensions,
-such as gRPC's unencoded binary metadata; without that setting, gRPC uses base64.
+The library hyperframe would garble them: it writes only the lowest byte of an identifier. Dropping
+them is harmless, because they are optional extensions. For example, gRPC falls back from raw binary
+metadata to base64.
 """
 
 
@@ -72,8 +73,8 @@ class Headers:
 class Data:
     """A piece of a stream's data; ``end`` says whether it ends the stream.
 
-    ``credit`` is the flow-control window of the peer that sent the data. When the data is
-    forwarded, that peer is allowed to send as many bytes again.
+    ``credit`` is the flow-control window of the peer that sent the data. Once n bytes of the data
+    are forwarded, that peer may send n more.
     """
 
     data: bytes
@@ -112,10 +113,11 @@ class Inflow:
 
 
 class Outflow:
-    """The data that we send on one stream, in order, as far as flow control allows.
+    """The queue of headers, data and resets that we send on one HTTP/2 stream.
 
-    Items are queued until the stream is opened (``stream`` is 0 until then), and while ``held`` is
-    true. Items added after the end of the stream are dropped.
+    They are sent in order, as far as flow control allows. Nothing is sent before the stream is
+    opened (``stream`` is 0 until then), or while the caller sets ``held`` to delay it. Anything
+    added after the end of the stream is dropped.
     """
 
     __slots__ = ("_closed", "_hop", "_items", "_window", "held", "stream")
@@ -148,7 +150,7 @@ class Outflow:
         return had
 
     def release(self) -> None:
-        """Stop holding the flow, and send the queued items."""
+        """End a deliberate delay (``held``), and send what was queued meanwhile."""
         self.held = False
         self.flush()
 
@@ -309,7 +311,7 @@ class Hop:
             flow.flush()
 
     def drop_waiting(self) -> bool:
-        """Drop the items queued on all streams.  Return whether there were any."""
+        """Drop the unsent headers, data and resets of all streams; return whether any existed."""
         return sum(flow.drop_waiting() for flow in self.flows.values()) > 0
 
     def grant(self, stream: int, size: int) -> None:

@@ -20,10 +20,11 @@ class _Late(NamedTuple):
 
 
 class LineRelay:
-    """The relay of one connection between two nodes.
+    """A filter that drops, repeats or delays the lines on one connection between two nodes.
 
-    ``forward`` is the link from the node that opened the connection, ``backward`` the link back.
-    Output collects in ``to_server`` and ``to_client``; the caller sends and clears these buffers.
+    The node that opened the connection is called the client, the other one the server. ``forward``
+    holds the faults of the link from client to server, ``backward`` those of the link back. Output
+    collects in ``to_server`` and ``to_client``; the caller sends and clears these buffers.
     """
 
     def __init__(self, forward: Gate, backward: Gate) -> None:
@@ -56,18 +57,18 @@ class LineRelay:
         (self.to_server if message.to_server else self.to_client).extend(message.line * copies)
 
     def next_due(self) -> float | None:
-        """Return the time in seconds at which to call ``let_go``; ``None`` if nothing waits."""
+        """Return when the next delayed line is due, in seconds; ``None`` if none is delayed."""
         return min((message.due for message in self._late), default=None)
 
     def let_go(self, now: float) -> None:
-        """Send all messages that are due."""
+        """Send the delayed lines whose delay is over at ``now``."""
         due = sorted(message for message in self._late if message.due <= now)
         self._late = [message for message in self._late if message.due > now]
         for message in due:
             self._send(message)
 
     def let_all_go(self) -> None:
-        """Send everything that is held back."""
+        """Send all lines that a fault has delayed, without waiting any longer."""
         self.let_go(float("inf"))
 
     def drop_held(self, *, to_server: bool) -> bool:

@@ -12,8 +12,8 @@ PREFIX: Final = struct.Struct("!BI")
 class InnerCall(NamedTuple):
     """One request or reply within a gRPC message that can carry several.
 
-    ``number`` identifies the call in its stream; ``method`` is "" in a reply. ``content`` is opaque
-    to the relay and is used only by the ``Multiplexed`` implementation.
+    ``number`` identifies the call in its stream; ``method`` is "" in a reply. The proxy never looks
+    into ``content``: only the system's own parser (a ``Multiplexed``) does.
     """
 
     number: int
@@ -29,7 +29,7 @@ class Multiplexed(Protocol):
     """
 
     def carries(self, method: str) -> bool:
-        """Return whether the messages in streams of ``method`` hold many calls."""
+        """Return whether the gRPC ``method`` packs several calls into each of its messages."""
 
     def requests(self, message: bytes) -> Sequence[InnerCall]:
         """Return the requests in a message.
@@ -56,7 +56,7 @@ class Multiplexed(Protocol):
 
 
 COPY: Final = 1 << 62
-"""The relay numbers its copies of calls from this value upward."""
+"""A request that the proxy duplicates is sent again with a call number above this value."""
 
 
 class MessageSplitter:
@@ -66,7 +66,10 @@ class MessageSplitter:
         self._inbox = bytearray()
 
     def receive(self, data: bytes) -> Iterator[tuple[int, bytes]]:
-        """Add ``data``; yield (flag, message) for each complete message. Flag 1 is compressed."""
+        """Add ``data``, and yield (flag, message) for each gRPC message that is now complete.
+
+        The flag is 1 if the message is compressed, else 0.
+        """
         inbox = self._inbox
         inbox += data
         while len(inbox) >= PREFIX.size:

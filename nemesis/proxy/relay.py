@@ -50,7 +50,7 @@ from hearsay.system_under_test.conditions import (
     fate_of_request,
 )
 
-DETAILS: Final = "failed on purpose by the proxy"
+DETAILS: Final = "error injected by the proxy"
 _ANSWER: Final[tuple[Header, ...]] = (
     (b":status", b"200"),
     (b"content-type", b"application/grpc"),
@@ -60,10 +60,10 @@ _LAST_STREAM: Final = 0x7FFFFFFF
 
 @dataclass(slots=True, eq=False)
 class _Call:
-    """A stream that the client opened.
+    """One gRPC call passing through the proxy: an HTTP/2 stream that the client opened.
 
-    ``requests`` has the matching streams to the server: several if the call is repeated, none if it
-    is dropped. ``reply`` is the outgoing stream to the client.
+    ``requests`` has the streams on which we forward it to the server: normally one, several if the
+    call is duplicated, none if it is dropped. ``reply`` is the outgoing stream to the client.
     """
 
     method: str
@@ -81,7 +81,7 @@ class _Call:
 
 @dataclass(slots=True, eq=False)
 class _Shared:
-    """The state of a stream whose messages hold many calls."""
+    """The state of a multiplexed stream: each of its messages packs several calls."""
 
     requests: MessageSplitter = field(default_factory=MessageSplitter)
     replies: MessageSplitter = field(default_factory=MessageSplitter)
@@ -103,10 +103,11 @@ class _Waiting:
 
 
 class ConnectionRelay:
-    """The relay of one connection.
+    """A filter that drops, repeats, delays, reorders or fails the gRPC calls of one connection.
 
-    ``forward`` is the gate for requests, ``backward`` the gate for replies. Output collects in
-    ``to_server`` and ``to_client``; the caller sends and clears these buffers.
+    ``forward`` holds the faults and counters of the link from client to server, ``backward`` those
+    of the link back. Output collects in ``to_server`` and ``to_client``; the caller sends and
+    clears these buffers.
     """
 
     def __init__(
@@ -123,7 +124,10 @@ class ConnectionRelay:
         self._first = {True: bytearray(), False: bytearray()}
         self._calls: dict[int, _Call] = {}
         self._answered: dict[int, tuple[int, _Call]] = {}
-        """Maps a server-side stream number to (client-side number, or 0 for a duplicate; call)."""
+        """Maps the number of each stream to the server to (client's stream number, call).
+
+        The client's number is 0 if the stream carries a duplicate request that we injected.
+        """
         self._forgotten_last = 0
         """The highest client-side number of any stream that was removed from ``_answered``."""
         self._server_leaves = False
@@ -197,10 +201,11 @@ class ConnectionRelay:
                     pass
 
     def _renumbered(self, last: int) -> int:
-        """Translate ``last``, the last stream number in the server's GOAWAY, for the client.
+        """Translate the last stream number in the server's GOAWAY to the client's numbering.
 
-        Clients assume that later streams were not executed, and gRPC retries them automatically. So
-        the result must also cover finished calls, whose answers may be late or lost.
+        A gRPC client assumes that streams with higher numbers were not executed, and retries them.
+        So the result must be at least the number of every call that the server may have executed.
+        That includes finished calls, because we may have delayed or dropped their answers.
         """
         heard = [number for stream, (number, _) in self._answered.items() if stream <= last]
         return max([self._forgotten_last, *heard])
@@ -208,7 +213,7 @@ class ConnectionRelay:
     # --- what waits --------------------------------------------------------------------
 
     def next_due(self) -> float | None:
-        """Return the time in seconds at which to call ``let_go``; ``None`` if nothing waits."""
+        """Return when the next delayed request or reply is due, in seconds, or ``None``."""
         return min((waiting.due for waiting in self._waiting), default=None)
 
     def let_go(self, now: float) -> None:
@@ -217,11 +222,14 @@ class ConnectionRelay:
         self._let_go([waiting for waiting in self._waiting if waiting.due <= now])
 
     def let_all_go(self) -> None:
-        """Release everything that is held back."""
+        """Send all requests and replies that a fault has delayed, without waiting any longer."""
         self._let_go(list(self._waiting))
 
     def _overtake(self, before: list[_Waiting]) -> None:
-        """Send the requests in ``before`` that were waiting to be overtaken by a later request."""
+        """Send the requests that were held back for reordering: a later one has just passed.
+
+        ``before`` lists the sends that were already waiting when the later request arrived.
+        """
         self._let_go([waiting for waiting in before if waiting.overtaken])
 
     def _let_go(self, due: list[_Waiting]) -> None:
@@ -290,7 +298,10 @@ class ConnectionRelay:
         return call
 
     def _send(self, number: int, call: _Call, flow: Outflow | None = None) -> None:
-        """Open a stream to the server; ``number`` is the client's stream, or 0 for a duplicate."""
+        """Open a stream to the server for ``call``.
+
+        ``number`` is the client's stream number, or 0 if we are injecting a duplicate request.
+        """
         if flow is None:
             flow = Outflow(self._server)
             call.requests.append(flow)

@@ -33,7 +33,7 @@ class Proxy:
         """Listen on a free port at once, unless ``listens`` is false.
 
         Args:
-            forward, backward: The gates of the links to the target and back.
+            forward, backward: The active faults and counters of the links to the target and back.
             multiplexed: The parser for streams that carry many calls, if there are any.
             listens: True if the proxy has its own port; otherwise sockets are passed to ``admit``.
             has_lines: True if each message on its connections is a line.
@@ -58,11 +58,11 @@ class Proxy:
         return self._listener.address
 
     def retarget(self, host: str, port: int) -> None:
-        """Send new connections to ``host`` (an IPv4 address), ``port``."""
+        """Send new connections to ``port`` on ``host``, which must be an IPv4 address."""
         self._target = (host, port)
 
     def untarget(self) -> None:
-        """Refuse new connections (accept, then reset them), because the target does not listen."""
+        """Record that the target stopped listening: new connections are reset from now on."""
         self._target = None
 
     @property
@@ -80,7 +80,10 @@ class Proxy:
             connection.drop_held()
 
     def desert(self, gate: Gate) -> None:
-        """Make all connections half-open: close them at the target of ``gate``'s link only."""
+        """Make all connections half-open: reset one end of each, and do not tell the other.
+
+        ``gate`` stands for a one-way link from A to B. The ends at B are reset.
+        """
         for connection in self._each():
             connection.desert(gate)
 
@@ -92,10 +95,10 @@ class Proxy:
                     self._break(connection)
 
     def tell_calls_apart(self) -> None:
-        """Break the connections that have no relay, so that their clients connect again.
+        """Break the connections whose calls are not being parsed, so that clients reconnect.
 
-        Faults of single calls need a relay that has parsed the connection from its first byte.
-        Connections on a cut or half-open link are broken only when the link is restored.
+        Faults of single calls need a parser (a *relay*) that has seen the connection from its first
+        byte. Connections on a cut or half-open link are broken only when the link is restored.
         """
         for connection in self._each():
             if connection.relay is None:
@@ -117,7 +120,10 @@ class Proxy:
                     pipe.read_pending()
 
     def mend(self) -> None:
-        """Break damaged connections and deliver held data, because a condition was lifted."""
+        """Clean up after a fault has ended: deliver delayed data, and reset damaged connections.
+
+        A connection is *damaged* if bytes may be missing from its stream, so that it cannot go on.
+        """
         for connection in self._each():
             self._mend(connection)
 

@@ -26,17 +26,17 @@ INBOX_BYTES_MAX: Final = 64 * 1024 * 1024
 class Host:
     """Runs one incarnation of a node, from ``start`` until a crash, ``finish`` or ``stop``.
 
-    1. Effects are obeyed strictly in the order of ``Ready.effects``.
+    1. Effects are carried out strictly in the order of ``Ready.effects``.
     2. Group commit: messages that arrive while a write is being synced are processed together
        afterwards, so many of them share one sync.
-    3. After an ``InvariantViolation`` nothing more is obeyed: it is recorded and passed to
-       ``on_stopped``, and every later call does nothing.
+    3. After an ``InvariantViolation`` no more effects are carried out. The error is written to the
+       trace and passed to ``on_stopped``, and every later call does nothing.
     4. While the disk is busy, at most ``inbox_max`` messages wait, and at most ``inbox_bytes_max``
        bytes of clients' commands (a larger request may wait if it is the only one). Beyond that a
        client's request is refused immediately, and a peer's message is dropped, which the protocol
        tolerates.
 
-    Not thread-safe: all calls, the ports' callbacks included, come from one thread.
+    Not thread-safe: all calls must come from one thread, including callbacks of clock and storage.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class Host:
     def finish(self, on_finished: Callable[[], None]) -> None:
         """Stop the node gracefully, after its pending work is done, and then call ``on_finished``.
 
-        New messages are dropped from now on. The write in progress reaches the disk, committed
+        New messages are dropped from now on. A disk write in progress is completed, committed
         entries are applied in order, and their clients are answered.
         """
         self._on_finished = on_finished
@@ -125,7 +125,7 @@ class Host:
     # --- the loop --------------------------------------------------------------
 
     def _has_room(self, message: Message) -> bool:
-        """Return whether ``message`` fits in the inbox, and if so, add its size to the total."""
+        """Return whether ``message`` fits in the inbox, and if so, reserve its bytes there."""
         held, size = self._arrived_bytes, bytes_held(message)
         fits = held == 0 or size == 0 or held + size <= self._inbox_bytes_max
         if not fits or len(self._arrived) >= self._inbox_max:
@@ -134,7 +134,7 @@ class Host:
         return True
 
     def _run(self, now: Nanos | None = None) -> None:
-        """Obey effects and process input until nothing is left, or until a write must be synced.
+        """Run the node until it has nothing left to do, or must wait for a disk sync.
 
         ``now`` is the clock's time, if the caller has just read it.
         """
@@ -150,14 +150,14 @@ class Host:
             if self._on_stopped is not None:
                 self._on_stopped(violation)
         except BaseException as error:
-            # Not an invariant of ours, but a half-obeyed Ready must not be continued.
+            # Not an invariant of ours, but a half-executed Ready must not be continued.
             self._end(f"{type(error).__name__}: {error}")
             raise
         finally:
             self._running = False
 
     def _proceed(self, node: Node, now: Nanos | None) -> None:
-        """Obey effects and take in input alternately, until neither is left."""
+        """Carry out the node's effects, then give it new input; repeat until neither is left."""
         while True:
             for effect in self._effects:
                 match effect:
@@ -189,7 +189,7 @@ class Host:
                 if not self._arrived and not self._time_passed:
                     return
                 self._take_in(node, self._clock.now() if now is None else now)
-            now = None  # Obeying effects takes time, so the clock must be read again.
+            now = None  # Effects take time, so the clock must be read again.
             ready = node.take_ready()
             self._effects = iter(ready.effects())
             self._idle = ready.is_last

@@ -37,7 +37,7 @@ class Clock(Protocol):
     def now(self) -> Nanos: ...
 
     def wake_at(self, time: Nanos, wake: Callable[[], None]) -> None:
-        """Call ``wake`` once at ``time``. A later call replaces an earlier one."""
+        """Call ``wake`` once at ``time``. This replaces any wake-up that is still pending."""
 
 
 class Network(Protocol):
@@ -72,6 +72,6 @@ class Storage(Protocol):
 
 
 class Recorder(Protocol):
-    """The destination of trace events, which outlive the process."""
+    """Stores a node's trace events, so that they survive a crash of the node's process."""
 
     def record(self, events: tuple[TraceEvent, ...]) -> None: ...

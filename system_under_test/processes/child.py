@@ -65,7 +65,7 @@ class ChildProcess:
         self._command = (sys.executable, "-P", "-m", module, *arguments)
         self._log = log
         self._logged_before = 0
-        """The size of the log at the latest start, in bytes."""
+        """The size in bytes of the child's output file when the child was last started."""
         self._on_death = on_death
         self._process: asyncio.subprocess.Process | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -90,7 +90,7 @@ class ChildProcess:
         """Return the process ID.
 
         Raises:
-            ProcessFailed: It is not running.
+            ProcessFailed: The child is not running.
         """
         if self._process is None or self._process.returncode is not None:
             raise ProcessFailed(f"{self.name} is not running")
@@ -230,7 +230,7 @@ class ChildProcess:
         """Let all paused processes run again (SIGCONT). Do nothing if none is paused.
 
         Raises:
-            ProcessFailed: It is not running.
+            ProcessFailed: The child is not running.
         """
         _ = self.pid
         stopped, self._stopped = self._stopped, ()
@@ -268,7 +268,7 @@ class ChildProcess:
             self._on_death(Death(self.name, status, self._last_log_lines()))
 
     async def _ended(self) -> None:
-        """Wait until the latest process, if any, has exited and its exit has been handled."""
+        """Wait until the process started last, if any, has exited and its exit has been handled."""
         if self._watch is not None:
             await asyncio.shield(self._watch)  # A cancelled caller must not cancel the watch.
 

@@ -1,4 +1,4 @@
-"""Find the node that opened a connection to us, by the process at its other end (Linux only).
+"""Find out which node opened a connection to us, from who owns its other end (Linux only).
 
     accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
 
@@ -34,7 +34,8 @@ _INODE_AT: Final = _HEADER.size + 68
 class Openers:
     """Identifies the node that opened a connection.
 
-    Searching all processes takes milliseconds, so the processes that were found are cached.
+    It looks for the process that holds the connection's other end. Listing the processes of all
+    nodes takes milliseconds, so that list is cached.
     """
 
     def __init__(self, roots: Callable[[], Mapping[str, int]]) -> None:

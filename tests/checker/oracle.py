@@ -10,7 +10,7 @@ from hearsay.histories.op import Op
 
 
 def precedes(earlier: Op, later: Op) -> bool:
-    """Return whether ``earlier`` must come first: by real time, or in its process.
+    """Return whether ``earlier`` must come first: by index within one process, otherwise by time.
 
     Intervals are closed, so operations that touch at an instant are concurrent.
     """
@@ -20,7 +20,11 @@ def precedes(earlier: Op, later: Op) -> bool:
 
 
 def is_linearizable(ops: Sequence[Op], model: Model[State]) -> bool:
-    """Try every subset of the indeterminate operations in every order: all pairs (done, state)."""
+    """Return whether ``ops`` are linearizable, by brute force.
+
+    Every allowed order is tried, with every subset of the indeterminate operations. Orders that
+    reach the same state with the same set of operations are continued only once.
+    """
     ops = [op for op in ops if not isinstance(op.outcome, Failed)]
     answered = sum(1 << at for at, op in enumerate(ops) if isinstance(op.outcome, Ok))
     needed = [

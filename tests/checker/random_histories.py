@@ -93,7 +93,7 @@ def correct_history(rng: random.Random, shape: Shape) -> History:
 
 
 def spoiled_history(rng: random.Random, shape: Shape) -> History:
-    """Make a correct history with up to two answers replaced, which may be linearizable or not."""
+    """Make a correct history, then replace up to two answers; the result may still be valid."""
     ops = list(correct_history(rng, shape).ops)
     for _ in range(rng.randrange(1, 3)):
         at = rng.randrange(len(ops))
@@ -150,9 +150,9 @@ def _attempts(rng: random.Random, shape: Shape) -> list[_Attempt]:
 
 
 def _repair_ties(attempts: list[_Attempt]) -> None:
-    """Keep the order of a process's calls even if they take effect at the same instant.
+    """Make the instants at which ``attempts`` take effect distinct, breaking ties by list order.
 
-    All instants are scaled, so that there is room to add the attempt's position to each.
+    This keeps a process's calls in order even if they were to take effect at the same instant.
     """
     scale = len(attempts) + 1
     for position, attempt in enumerate(attempts):

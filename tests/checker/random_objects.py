@@ -71,9 +71,9 @@ class Subject:
 
 
 def correct_history(rng: random.Random, shape: Shape, subject: Subject) -> History:
-    """Make what clients of a correct object see, with a single key (compare ``random_histories``).
+    """Make a linearizable history of random calls on one object (compare ``random_histories``).
 
-    A call that would have to wait is refused.
+    A call that would block, such as acquiring a held lock, fails instead.
     """
     attempts = _attempts(rng, replace(shape, keys=1))
     fresh, state = _elements(rng, shape), subject.model.initial

@@ -36,7 +36,7 @@ Run: TypeAlias = Callable[[State, Call], tuple[Answer, State] | None]
 
 
 class _Plain:
-    """The part of a model that the definition of linearizability does not need."""
+    """A base for test models, with stubs for the methods that brute force does not use."""
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         return False
@@ -47,7 +47,7 @@ class _Plain:
 
 @dataclass(frozen=True, slots=True)
 class Sequential(_Plain):
-    """A model made of what the object does; its states are tuples."""
+    """A model defined by ``run``, a function that executes one call on a state (a tuple)."""
 
     name: str
     initial: State
@@ -192,7 +192,11 @@ def _run_reentrant(state: State, call: Call) -> tuple[Answer, State] | None:
 
 
 def run_fenced(state: State, call: Call) -> tuple[Answer, State] | None:
-    """Run a call; the state is the last token, followed by the owner if there is one."""
+    """Run a call on a mutex with fencing tokens; return (answer, next state).
+
+    Return ``None`` if the call is not possible now. The state is ``(last token,)`` while the mutex
+    is free, and ``(last token, owner)`` while it is held.
+    """
     assert isinstance(call, Acquire | Release)
     token, *owner = state
     assert isinstance(token, int)
@@ -203,7 +207,7 @@ def run_fenced(state: State, call: Call) -> tuple[Answer, State] | None:
 
 @dataclass(frozen=True, slots=True)
 class FencedMutex(_Plain):
-    """A mutex with fencing tokens. They may skip numbers, so the answer decides the next state."""
+    """A mutex with fencing tokens: an acquire may return any token greater than the last one."""
 
     name: str = "fenced-mutex"
     initial: State = (-1,)

@@ -29,7 +29,7 @@ Story = dict[str, list[NodeEvent]]
 
 
 def quiet() -> Story:
-    """Return a story in which n0 leads term 1 from time 10 until the end at 1000."""
+    """Return the traces of three nodes, of which n0 leads term 1 from time 10 to the end (1000)."""
     return {
         "n0": [booted(), RoleChanged(at=10, role="leader", term=1)],
         "n1": [booted()],
@@ -241,7 +241,7 @@ def test_a_leader_may_go_if_those_whom_it_still_heard_are_taken_away() -> None:
 
 def test_time_outs_are_drawn() -> None:
     def campaigns(waits: Sequence[int]) -> list[NodeEvent]:
-        """Return campaigns that are all lost, each started after the given time."""
+        """Return the trace of a node that loses every election; ``waits`` are the gaps between."""
         events: list[NodeEvent] = [booted()]
         at = 0
         for term, wait in enumerate(waits, 1):

@@ -1,4 +1,4 @@
-"""A leader that accepts more than its limit is reported; a leader just below it is not."""
+"""A leader is reported if it holds more uncommitted entries than its limit allows."""
 
 from __future__ import annotations
 

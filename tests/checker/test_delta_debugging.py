@@ -1,4 +1,4 @@
-"""Delta debugging finds the items to blame, and descent ends at the simplest value."""
+"""``ddmin`` finds the items that cause a failure; ``descend`` greedily simplifies a value."""
 
 from __future__ import annotations
 

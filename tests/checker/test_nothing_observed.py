@@ -1,6 +1,7 @@
-"""No checker calls a history valid in which nothing was observed.
+"""A history in which nothing was observed is never judged valid, by any checker.
 
-Checkers come from the catalogs and calls from the vocabulary, so new ones are covered as well.
+The tests go through all registered workloads, models and types of call, so new ones are covered
+automatically.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Counts, quantiles, rates and silences; and runs that show nothing."""
+"""Tests of a run's statistics: counts, quantiles, rates, periods without answers, and vacuity."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A verdict follows from what was observed."""
+"""Tests of making and combining verdicts; a check that observed nothing is never valid."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Helpers for tests that make verdicts or need only their outcome."""
+"""Test helpers that make a valid verdict, and that reduce a verdict to true or false."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, 
 
 
 def valid(note: str = "") -> Valid:
-    """Return a valid verdict that rests on one read."""
+    """Return a valid verdict that counts one read as its only observation."""
     return Valid(Observations(used=1, what="reads"), note)
 
 

@@ -20,7 +20,10 @@ ATTEMPTS: Final = 3
 """The number of seeds to try for a known anomaly, since the timing of live runs varies."""
 
 JUDGED: Final = (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
-"""Only after these is another seed tried: an error shall not be covered up."""
+"""The exit codes of a run that reached a verdict.
+
+Only such a run is retried with another seed, because a retry after an error would hide the error.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +32,7 @@ class Trial:
 
     Attributes:
         arguments: The arguments of ``hearsay run``.
-        found: The text that the verdict must name, with its evidence; "" if the run must be valid.
+        found: A text that must occur in ``verdict.json``; "" if the run must be valid.
     """
 
     arguments: str
@@ -134,10 +137,10 @@ TRIALS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The result of a trial.
+    """The result of running a ``Trial``, with further seeds if its bug did not show at once.
 
     Attributes:
-        is_expected: True if the verdict is the known one.
+        is_expected: True if the verdict is the expected one.
         runs: The number of runs that the trial took.
         said: The output of the last run.
     """

@@ -1,4 +1,4 @@
-"""The report on the documentation's site is one of a failing run."""
+"""The example report on the documentation's site shows a failing run."""
 
 from __future__ import annotations
 

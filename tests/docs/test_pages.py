@@ -13,7 +13,10 @@ import pytest
 from tests.harness.cli.hearsay import ROOT, hearsay, hearsay_here
 
 STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate", "zoo"})
-"""Commands that start processes; the others are quicker without a process of their own."""
+"""The commands that the test runs in a subprocess, because they start processes themselves.
+
+All other commands run inside the test's own process, which is quicker.
+"""
 PAGES = (*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md")))
 TESTED = tuple(
     ROOT / "docs" / name for name in ("tutorial.md", "commands.md", "your-own-system.md")
@@ -27,7 +30,7 @@ _HEADING = re.compile(r"^#+ (?P<title>.*)$", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """Lines to type, and the exit code of the last one.
+    """A block of shell commands in the docs, and the exit code that its last command must have.
 
     A comment before the block may say ``exit N`` or ``not tested``.
     """

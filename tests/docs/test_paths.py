@@ -26,7 +26,7 @@ MADE_BY_READERS = {
 
 @cache
 def tree() -> tuple[str, ...]:
-    """Return every file and folder below the source folders and docs, folders with a last slash."""
+    """Return every file and folder below the source folders and docs; folders end in a slash."""
     return tuple(_below([ROOT / name for name in (*PACKAGES, "docs", "campaigns")]))
 
 
@@ -39,7 +39,7 @@ def _below(folders: list[Path]) -> Iterator[str]:
 
 
 def unknown_paths(text: str) -> list[str]:
-    """Return the paths in ``text`` that no file has; a path may lack its first folders."""
+    """Return the paths named in ``text`` that do not exist; leading folders may be omitted."""
     named = {found["path"] for found in _PATH.finditer(text)} - MADE_BY_READERS
     return sorted(
         path

@@ -1,7 +1,7 @@
-"""Print digests of what some seeds did: ``python -m tests.harness.determinism``.
+"""Print hashes of a few simulated runs: ``python -m tests.harness.determinism``.
 
-``simulated/test_run.py`` runs this in processes that differ in everything that a run must not
-depend on.
+``simulated/test_run.py`` runs this in two processes with different values of ``PYTHONHASHSEED``.
+The hashes must agree, except for nodes with deliberately nondeterministic rules (``PLANTED``).
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def lines(simulated: Simulated) -> Iterator[bytes]:
 
 
 def digest(planted: str) -> str:
-    """Return a digest of simulated runs whose nodes follow the rules ``PLANTED[planted]``."""
+    """Return a hash of simulated runs; ``planted`` selects the nodes' rules from ``PLANTED``."""
     mutant = Mutant(name=planted, summary="", breaks=(), rules=PLANTED[planted])
     said = blake2b()
     for seed in range(SEEDS if planted == "nothing" else 1):

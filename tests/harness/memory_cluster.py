@@ -69,7 +69,7 @@ from hearsay.workloads.options import Option, Setting
 from tests.harness.virtual_run import Run, instant
 
 FUNDS = 100
-"""The balance that each account has at first, if the workload expects any."""
+"""The initial balance of each bank account, if the workload has the option ``funds=given``."""
 
 
 DECIDED_FAST = tuple(condition for condition in CONDITIONS if condition != "sequential")
@@ -80,7 +80,7 @@ class Defect(Enum):
     """The mistake that a wrong cluster makes in some of its requests."""
 
     LOSES = auto()
-    """The last command of a write is answered but not executed."""
+    """A write request is answered in full, but the last of its commands is not executed."""
     REPEATS = auto()
     """A write is executed twice."""
     EXECUTES_REFUSED = auto()
@@ -88,7 +88,7 @@ class Defect(Enum):
     READS_OLD = auto()
     """A read sees an old state."""
     READS_SKEWED = auto()
-    """A transaction that only reads sees some of its keys in an old state."""
+    """A read-only transaction sees some of its keys in an old state."""
     MIXES_ANSWERS = auto()
     """A request gets the answer to another one."""
 
@@ -134,7 +134,7 @@ def judged_in_memory(config: RunOptions, manners: Manners) -> dict[str, Verdict]
 
 
 def draw_run(workload: str, seed: int) -> tuple[RunOptions, Manners]:
-    """Draw a short run of a correct cluster, with random options."""
+    """Draw the options of a short run, and the latency and failure rates of a correct cluster."""
     rng = derive(seed, "run in memory")
     calls, rate_hz = rng.randint(5, 60), rng.choice((20.0, 100.0, 1000.0))
     settings = {
@@ -182,7 +182,7 @@ class _Replica:
         self.applied = 0
 
     def advanced(self, log: list[Entry], until: int) -> StateMachine:
-        """Return the state after the first ``until`` entries, or the present one if it is later."""
+        """Apply any of the first ``until`` entries that are not applied yet; return the state."""
         while self.applied < until:
             self.machine.apply(log[self.applied])
             self.applied += 1
@@ -295,7 +295,7 @@ class _Cluster:
         return isinstance(held, int) and held < transfer.amount
 
     def _state(self, age: int = 0) -> StateMachine:
-        """Return the state of ``age`` writes ago."""
+        """Return the state without the newest writes; ``age`` is how many to leave out."""
         replica = self._old if age else self._newest
         return replica.advanced(self._log, len(self._log) - age)
 

@@ -16,7 +16,7 @@ from hearsay.workloads.catalogue import WORKLOADS
 from tests.harness.memory_cluster import Defect, Manners, draw_run, judged_in_memory, run_in_memory
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
-"""Checkers that every run has, and that demand more than a short run can give."""
+"""The checkers that every run has; ignored here, as they need more calls than a short run makes."""
 
 
 def long_run(workload: str) -> RunOptions:

@@ -45,7 +45,10 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def run(site: Path, tmp_path: Path) -> Run:
-    """Return a function that runs Python with that installation in somebody's repository."""
+    """Return a function that runs Python as a user would: in a new git repository.
+
+    Hearsay is imported from ``site``, the folder into which its wheel was unpacked.
+    """
     subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
 
     def run_here(*arguments: str | Path) -> subprocess.CompletedProcess[str]:

@@ -1,7 +1,7 @@
-"""No history is called valid in which nothing was observed, whatever judges it.
+"""A history without observations is never valid, whichever checker judges it.
 
-The tests try every model, workload, condition and name of another tool's test, so new ones are
-covered as well.
+The tests loop over all models, workloads and consistency conditions, and over the test names of
+other tools (such as lin-kv). So new ones are covered automatically.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ CALLS: Final = (
     ("send", "[[:send 1 1]]"),
     ("poll", "[[:poll]]"),
 )
-"""Every function of every test, with an argument; no test has them all."""
+"""A sample call, as (function, argument), for each function that any workload uses."""
 
 CHANGES: Final = (
     *(call for call in CALLS if call[0] in ("write", "append", "add", "increment", "enqueue")),
@@ -61,7 +61,10 @@ def entry(number: int, process: int, kind: str, f: str, value: str) -> str:
 
 
 def histories() -> Iterator[str]:
-    """Yield histories with calls of a single function, so that some form can read each."""
+    """Yield tiny histories in which nothing is observed.
+
+    Each uses one function, apart from reads, because a form knows only the functions of its test.
+    """
     for call in CALLS:
         asked = entry(0, 0, "invoke", *call)
         yield asked
@@ -138,7 +141,10 @@ ALONE: Final = {
         "0: write a 1 [0, 1]\n1: read a -> 1 [2, 3]",
     ),
 }
-"""Histories whose answers can be compared with nothing, by what was answered."""
+"""Histories with answers that nothing could contradict, such as a single unique ID.
+
+Each entry maps a description to (options of the check, history).
+"""
 
 
 @pytest.mark.parametrize("answered", ALONE)

@@ -1,4 +1,4 @@
-"""The pytest plugin as a user's own tests load it: by its entry point, in a separate pytest."""
+"""Tests of the pytest plugin. A separate pytest loads it by its entry point, like a user's."""
 
 from __future__ import annotations
 

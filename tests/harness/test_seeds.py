@@ -1,4 +1,4 @@
-"""Random streams that are named by a seed and a path."""
+"""Tests of ``derive``, which makes a random stream from a seed and labels such as "nemesis"."""
 
 from __future__ import annotations
 

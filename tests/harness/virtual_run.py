@@ -30,16 +30,19 @@ from hearsay.workloads.generators.base import EachWorker, Generator, once
 
 
 def answer(call: Call) -> Ok:
-    """Return a successful outcome of the right shape."""
+    """Return an ok outcome for ``call``: without a value for a write, else with the value None."""
     return Ok() if isinstance(call, Write) else Ok((None,))
 
 
 Client = Callable[[ProcessId, Call, Nanos], Iterable[tuple[int, Outcome]]]
-"""Returns the outcomes of a call, each with its delay in nanoseconds; there may be none or two."""
+"""A fake client: it returns (delay in nanoseconds, outcome) pairs for a call.
+
+Normally there is one pair. A test may return none, or two, to lose or repeat an answer.
+"""
 
 
 Action: TypeAlias = Callable[[], tuple[Effect, ...] | None]
-"""Tells the driver something and returns its effects; ``None`` if the driver was told nothing."""
+"""A scheduled step. It returns the driver's effects, or ``None`` if it did not call the driver."""
 
 
 def instant(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
@@ -56,7 +59,7 @@ def after(delay: int) -> Client:
 
 
 def final_reads(calls: Iterable[Call]) -> Generator:
-    """Let every worker read the key of the last call."""
+    """Let every worker read the key that the last of ``calls`` used."""
     keys = [call.key for call in calls]
     return EachWorker(once(Read(keys[-1] if keys else "none")))
 
@@ -97,7 +100,7 @@ class Run:
         return self
 
     def _wait(self) -> None:
-        """Let time pass until the driver was told something or asked to be polled."""
+        """Advance time until a queued action calls the driver, or its wake-up time has come."""
         until = self.wake_at
         while self.queue and self.queue[0][0] <= until:
             time, _, action = heapq.heappop(self.queue)
@@ -196,7 +199,7 @@ def virtual_run(
 def some_options(
     *, concurrency: int = 3, time_limit: int = 10 * SECOND, operation_timeout: int = SECOND
 ) -> DriverOptions:
-    """Return options for three nodes, with 5 seconds for everything that may take time."""
+    """Return options for three nodes; recovery, settling and final reads may each take 5 s."""
     return DriverOptions(
         concurrency=concurrency,
         nodes_count=3,

@@ -63,7 +63,7 @@ def test_there_is_a_good_and_a_bad_history_for_every_model() -> None:
 
 
 def events_of(history: History) -> list[Event]:
-    """Return the events of a journal with this history; at one instant, completions come last."""
+    """Return the journal events of ``history`` by time; on a tie, invocations come first."""
     moments: list[tuple[int, int, Event]] = []
     for op in history.ops:
         invoked = Invoked(time=op.invoked, op=op.index, process=op.process, call=op.call)

@@ -1,4 +1,4 @@
-"""Histories in any format are read by the same function."""
+"""Tests of reading history files: one function handles all formats, compressed or not."""
 
 from __future__ import annotations
 
@@ -380,7 +380,11 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
             "line 2, column 1",
             "must have the form r(key,value,session,transaction)",
         ),
-        ('[{"ClientId": 0, "Call": 1}, {"Return": 2}]', "line 1, column 2", "needs its Call and"),
+        (
+            '[{"ClientId": 0, "Call": 1}, {"Return": 2}]',
+            "line 1, column 2",
+            "needs the fields Call and",
+        ),
         ("<title>Porcupine</title>", "line 1, column 1", "the page lacks the data"),
         ("0: write x 1 [1, 2]\n  nonsense", "line 2, column 3", "must have the form"),
         (
@@ -393,7 +397,7 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
             '{"event":"opened","schema_version":1}\n'
             '{"event":"invoked","time":1,"op":7,"process":0,"call":{"f":"read","key":"x"}}\n',
             "line 2, column 34: field 'op'",
-            "op 7 follows, but the next number must be 0",
+            "the next op must have the number 0, not 7",
         ),
         (
             '{"event":"opened","schema_version":1}\n{"event":"note","time":}\n',

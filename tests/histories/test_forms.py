@@ -51,7 +51,10 @@ Asked = tuple[str, Data, str, Data]
 
 
 def readings(form: Form, *calls: Asked, final: Iterable[int] = ()) -> list[Reading]:
-    """Read these calls, made one after the other by process 0."""
+    """Parse ``calls`` with ``form``, as if process 0 had made them in turn; return the results.
+
+    ``final`` holds the positions of the calls that are marked as final reads.
+    """
     entries = [
         HistoryEntry(
             number=2 * at + end, process=0, type=kind, f=f, value=value, final=at in set(final)
@@ -270,7 +273,7 @@ def test_early_reads_are_left_out_only_where_some_are_marked_as_final() -> None:
         (Identifiers(), ("generate", None, "ok", None), "new identifier"),
         (Banks(), ("transfer", 3, "ok", 3), ":from :to :amount"),
         (REGISTERS, ("txn", 3, "ok", 3), "needs steps like"),
-        (Versions(), ("put", "a", "ok", "a"), "the version that it replaces"),
+        (Versions(), ("put", "a", "ok", "a"), "the key's expected version"),
         (Versions(), ("put", ["a", "b"], "ok", None), "not a whole number"),
         (Echoes(), ("read", 3, "ok", 3), "not an operation of this test"),
         (Logs(), ("txn", 3, "ok", 3), "needs steps like"),

@@ -1,4 +1,4 @@
-"""The laws of ``Op``, and the parts of a history."""
+"""Tests of ``History``: the invariants of its ``Op``s, its sub-histories, and its columns."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Journals are written and read, and survive being cut, garbled, and killed."""
+"""Tests of writing and reading journals, also if a file is cut or garbled, or its writer killed."""
 
 from __future__ import annotations
 

@@ -131,7 +131,7 @@ def written(path: Path, events: list[Event]) -> Path:
 
 @pytest.fixture(autouse=True)
 def _small_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Use small blocks, so that lines span several, and little memory is reserved."""
+    """Read journals in 1 KiB blocks, so that lines cross blocks and little memory is reserved."""
     monkeypatch.setattr(journal_columns, "_BLOCK", 2**10)
     monkeypatch.setattr(journal_columns, "LINE_BYTES_MAX", 2**12)
 

@@ -12,7 +12,7 @@ Told = tuple[int, str, Data]
 
 
 def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
-    """Return the entries of one client, which calls or is answered every 10 ns."""
+    """Return the history entries of one client: an invocation or a completion every 10 ns."""
     return [
         HistoryEntry(
             number=10 * place,
@@ -26,7 +26,7 @@ def clients(*, are_timed: bool = True) -> list[HistoryEntry]:
 
 
 def faults(*told: Told, are_timed: bool = True) -> list[tuple[str, int, int]]:
-    """Return kind, beginning and end of the faults in a nemesis's entries."""
+    """Return (kind, start, end) for each fault in the nemesis's history entries ``told``."""
     nemesis = [
         HistoryEntry(number=time, process=-1, type="info", f=f, value=value, time=time)
         for time, f, value in told

@@ -22,7 +22,7 @@ Said = tuple[int, str, str, Data]
 
 
 def entries(*told: Said, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
-    """Make entries from a process, type, function and value each."""
+    """Make a history entry from each (process, type, function, value) tuple."""
     given = dict(enumerate(times))
     return [
         HistoryEntry(number=at, process=process, type=kind, f=f, value=value, time=given.get(at))

@@ -1,4 +1,4 @@
-"""Events are paired to operations and fault windows."""
+"""A journal's start and end events are paired into operations and fault windows."""
 
 from __future__ import annotations
 

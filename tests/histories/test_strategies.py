@@ -1,4 +1,8 @@
-"""Histories drawn by Hypothesis keep the laws; only those built to be correct always are."""
+"""Tests of the Hypothesis strategies that draw histories.
+
+Every drawn history must be well-formed (see the laws of ``Op``). Histories that are correct by
+construction must be linearizable, while arbitrary ones sometimes are not.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The times of other tools' histories are used, mended or explained, never silently dropped."""
+"""Timestamps in other tools' histories are used or corrected, or the user is told why not."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hearsay.histories.formats.times import SLACK_NS, times_of
 
 
 def entries(*told: tuple[int, str, int | None]) -> list[HistoryEntry]:
-    """Make entries from a process, type and time each."""
+    """Make a history entry from each (process, type, time) tuple."""
     return [
         HistoryEntry(number=at, process=process, type=kind, f="read", time=time)
         for at, (process, kind, time) in enumerate(told)
@@ -65,7 +65,7 @@ def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> No
     times = times_of(entries(*told))
     assert list(times.of) == [time for *_, time in told]
     assert times.measured
-    assert "2 entries are out of time order by up to 8.000 s" in times.note
+    assert "2 timestamps are out of order by up to 8.000 s" in times.note
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ class BareSystem:
 
 
 class FakeSystem(BareSystem):
-    """A system that supports all faults, and shows its state."""
+    """A system that supports all faults, and tracks them in attributes that tests can inspect."""
 
     def __init__(self, count: int = 3, leader: str | None = "n1") -> None:
         super().__init__(count, leader)

@@ -1,4 +1,4 @@
-"""Every kind of fault that a nemesis plans says what it does to the cluster."""
+"""Every kind of fault that can be planned has a description of its effects on the cluster."""
 
 from __future__ import annotations
 

@@ -160,7 +160,9 @@ async def test_halves_put_the_leader_where_asked(side: LeaderSide, leader: str |
         if side is not LeaderSide.ANY and leader is not None:
             assert (leader in smaller) == (side is LeaderSide.MINORITY)
         if side is not LeaderSide.ANY and leader is None:
-            assert injected.detail.startswith("random halves, because no leader is known; ")
+            assert injected.detail.startswith(
+                "split the nodes at random, because no leader is known; "
+            )
 
 
 async def test_one_way_cuts_one_direction_only() -> None:
@@ -284,7 +286,10 @@ async def test_a_shape_says_what_is_so_on_its_links() -> None:
     assert dict(system.imposed) == dict.fromkeys(cut_off, how)
     lost = "HeartbeatRPC calls never arrive"
     assert injected.detail == f"leader; {lost}: n0 <-x-> n1, n1 <-x-> n2"
-    assert Isolate(Leader(), how=how).describe() == f"isolate the leader; instead of a cut: {lost}"
+    assert (
+        Isolate(Leader(), how=how).describe()
+        == f"isolate the leader; instead of cutting links: {lost}"
+    )
 
 
 @pytest.mark.parametrize(

@@ -42,14 +42,17 @@ async def test_faults_by_role_silence_a_minority_together(seed: int) -> None:
     assert not system.dead & system.paused
     assert len(held) == 3
     assert len(refused) == 1
-    assert refused[0].endswith("out of action, and a majority needs all other nodes")
+    assert refused[0].endswith("out of action, and one more would leave no majority")
 
 
 async def test_a_minority_is_fewer_when_others_are_out() -> None:
     system = FakeSystem(count=7)
     held, _ = await overlapped(system, Kill(Named((N0, N2))), Pause(Minority()))
     assert len(held[1].nodes) == 1
-    assert held[1].detail == "fewer nodes than planned, because n0 and n2 are already out of action"
+    assert (
+        held[1].detail
+        == "hit fewer nodes to keep a majority, as n0 and n2 are already out of action"
+    )
 
 
 async def test_what_is_undone_is_what_was_done_and_nothing_else() -> None:
@@ -91,7 +94,7 @@ async def test_of_a_cluster_of_which_nodes_are_removed_fewer_may_be_out(seed: in
     removal, kill = RemoveNode(Named((N0, N4))), Kill(Named((N1,)))
     _, refused = await overlapped(system, removal, kill, Pause(AnyNode()), seed=seed)
     assert system.paused <= {N0, N4}
-    assert refused in ([], ["n1 is already out of action, and a majority needs all other nodes"])
+    assert refused in ([], ["n1 is already out of action, and one more would leave no majority"])
     assert bool(system.paused) != bool(refused)
 
 
@@ -109,4 +112,4 @@ async def test_the_leader_that_is_to_end_already_is_replaced_and_the_detail_says
     system = FakeSystem(count=5, leader="n1")
     held, _ = await overlapped(system, Kill(Named((N1,))), Pause(Leader()))
     assert held[1].nodes != (N1,)
-    assert held[1].detail == "random node, because the leader cannot be hit"
+    assert held[1].detail == "random node, because the leader is already out of action"

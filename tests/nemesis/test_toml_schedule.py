@@ -106,7 +106,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
             "2: heal_at: must not be before 14 s, when the last fault ends",
         ),
         ("heal_at", "haelat", "2: haelat: unknown field; choose heal_at or [[fault]]"),
-        ('"kill"', '"heal-all"', "13: kind: not needed"),
+        ('"kill"', '"heal-all"', "13: kind: heal-all is added"),
         ("at = 2\n", "at = \n", "17: Invalid value"),
         ("at = 4.5", "at = nan", "11: at: nan is not finite"),
         ("at = 4.5", "at = -inf", "11: at: -inf is not finite"),
@@ -115,12 +115,12 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
         ("at = 4.5", f"at = 1{5000 * '0'}", "11: a number has too many digits"),
         ("at = 4.5", f"at = {5000 * '['}", "11: values are nested too deeply"),
         ('"30 ms"', f'"1{400 * "0"} s"', "21: latency: '1000"),
-        ("times = 3", "times = 1000000000", "29: times: 1000000000: a schedule has at most"),
+        ("times = 3", "times = 1000000000", "29: times: 1000000000 is too many; a schedule may"),
         ("times = 3", "times = true", "29: times: True is not a positive whole number"),
         (
             'every = "250 ms"',
             "every = 600000",
-            "29: times: 3: the last repetition ends after 168 hours",
+            "29: times: 3: the last repetition ends after the limit of 168 hours",
         ),
     ],
 )

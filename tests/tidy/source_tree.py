@@ -42,7 +42,7 @@ def parsed(path: Path) -> ast.Module:
 
 @cache
 def nodes(path: Path) -> tuple[ast.AST, ...]:
-    """Return the nodes that rules look at: functions, calls, docstrings, imports and handlers.
+    """Return the AST nodes that style tests need: functions, calls, docstrings, imports, handlers.
 
     Walking through every file takes a second, and half a dozen rules need these nodes.
     """

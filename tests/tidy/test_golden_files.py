@@ -1,4 +1,4 @@
-"""A test that compares with a stored file says how to rewrite that file."""
+"""Tests of ``GoldenFiles``: a failed comparison prints the command that rewrites the file."""
 
 from __future__ import annotations
 

@@ -119,7 +119,10 @@ def _bad_docstrings(name: str, found: Iterable[ast.AST]) -> Iterator[str]:
 
 
 def _fragmentary_docstrings(name: str, found: Iterable[ast.AST]) -> Iterator[str]:
-    """Yield each docstring of any kind, or entry of one, that does not begin with its subject."""
+    """Yield a complaint for each docstring that begins with a word such as "What" or "Of".
+
+    The items in sections such as "Args:" are checked in the same way.
+    """
     for node in found:
         match node:
             case ast.Expr(value=ast.Constant(value=str(said))):

@@ -1,4 +1,4 @@
-"""Each row of the mapping from endings to outcomes has a test."""
+"""Tests of translating calls into requests, and answers, refusals and time-outs into outcomes."""
 
 from __future__ import annotations
 
@@ -173,7 +173,7 @@ def test_a_malformed_answer_is_indeterminate(call: Call, ending: Ending) -> None
 
 @pytest.mark.parametrize("value", [True, 1.0])
 def test_values_that_look_alike_are_not_stored(value: float) -> None:
-    with pytest.raises(AssertionError, match="holds no"):
+    with pytest.raises(AssertionError, match="cannot store"):
         request_of(Write("x", value), Consistency.LINEARIZABLE)
 
 

@@ -1,4 +1,4 @@
-"""Processes that hold locks keep them as long as they are told, and do nothing else meanwhile."""
+"""A process holds each lock for the time set by ``hold-ms``, and makes no other call meanwhile."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Every workload runs briefly under every kind of fault, and finds the bug that it is made for.
 
-It gets the same verdict in a run and as a file.
+Checking a run's journal as a file must give the same verdict as checking the run itself.
 """
 
 from __future__ import annotations
@@ -33,14 +33,17 @@ from tests.harness.stored import store_run
 from tests.sampling import deep_after
 
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
-"""Checkers of the nodes' traces, which are not in the journal."""
+"""The checkers that need the nodes' traces, and so cannot judge a journal alone."""
 SEEDS: Final = range(2, 14)
 """The seeds to try before a bug counts as missed; nearly all are found with the first one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Control:
-    """A bug of the zoo that a workload must find, and the settings that this takes."""
+    """A positive control: a mutant that a workload must catch.
+
+    ``seen`` is the kind of anomaly that it must report, in a run with these faults and options.
+    """
 
     bug: str
     seen: str
@@ -81,7 +84,7 @@ CONTROLS: Final = {
     "causal-reverse": Control(bug="applies-by-clock", seen="causal-reverse"),
     "sequential": Control(bug="says-executed", seen="missing-predecessor"),
 }
-"""The bug that each workload finds, with its settings."""
+"""Maps each workload to the bug that it must find, and to the faults and options needed."""
 
 
 def plan_of(
@@ -116,7 +119,10 @@ PAIRS: Final = [
     for place, kind in enumerate(KINDS)
     for number, workload in enumerate(WORKLOADS)
 ]
-"""Each workload with each kind of fault; one pair of each kind of fault is not deep."""
+"""All (workload, kind of fault) pairs.
+
+By default only one workload runs for each kind; the other pairs need ``pytest -m deep``.
+"""
 
 
 @pytest.mark.parametrize(("workload", "kind"), PAIRS)
@@ -136,7 +142,7 @@ def test_a_correct_cluster_passes_whatever_is_asked_of_it_and_goes_wrong(
 def found_by_workload(simulated: Simulated) -> set[str]:
     """Return the kinds of anomalies that the workload's own checkers report.
 
-    Anomalies of traces and liveness are not included.
+    The checkers that all runs share, such as those of traces and of liveness, are not run.
     """
     history = simulated.history()
     verdicts = [
@@ -152,7 +158,7 @@ def test_every_workload_has_a_bug_that_it_finds() -> None:
 
 
 def bugs_found_by(workload: str) -> str:
-    """Return which bugs of the other workloads ``workload`` finds, and what it reports."""
+    """Run ``workload`` on every mutant in ``CONTROLS``; describe which it catches, and how."""
     found = {}
     for control in {control.bug: control for control in CONTROLS.values()}.values():
         for seed in SEEDS[:4]:
@@ -171,7 +177,10 @@ def bugs_found_by(workload: str) -> str:
 
 
 def judged_alike(store: Path, simulated: Simulated) -> Verdict:
-    """Judge a run, and its journal as a file, with and without naming the workload."""
+    """Return a run's verdict, without the checkers that need traces.
+
+    Assert that checking its journal as a file agrees, both with and without ``--workload``.
+    """
     plan, verdicts = simulated.plan, simulated.verdicts(Budget())
     run = store_run(store, simulated)
     verdict = combine(v for name, v in verdicts.items() if name not in FROM_TRACES)
@@ -183,7 +192,7 @@ def judged_alike(store: Path, simulated: Simulated) -> Verdict:
 
 
 def failing_run(workload: str) -> Simulated | None:
-    """Return the first run in which ``workload`` reports its bug."""
+    """Return the first run in which ``workload`` catches the mutant that ``CONTROLS`` gives it."""
     control = CONTROLS[workload]
     plans = (
         plan_of(workload, control.faults, s, time_s=5.0, bug=control.bug, options=control.options)

@@ -39,7 +39,7 @@ def test_counters_also_go_down_if_they_are_told_to() -> None:
 
 
 def extremes(option: Option) -> tuple[Setting, ...]:
-    """Return the lowest and the highest value of an option, or all its words."""
+    """Return all choices of an enum option, or the lowest and a high value of a numeric one."""
     if option.words:
         return option.words
     return option.least, min(option.most, option.least + 1000)

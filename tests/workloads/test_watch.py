@@ -1,4 +1,4 @@
-"""Watches of a store like etcd, whose revisions count the writes of all logs together."""
+"""Tests of the watch workload, on a fake etcd with one revision counter for all keys."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ RECONNECTED = 10
 
 
 class Store:
-    """A store that shows watches all events; if it ``forgets``, not the first after a reconnect."""
+    """A fake store that reports every event to its watchers.
+
+    If ``forgets`` is true, it has a bug: a watch that reconnects misses its first event.
+    """
 
     def __init__(self, *, forgets: bool) -> None:
         self._forgets = forgets

@@ -5,8 +5,8 @@ Laws that every generator keeps:
 1. ``next`` and ``update`` are pure: the same arguments give the same result. Both return the
    successor generator, which the caller uses from then on.
 2. If ``next`` returns an ``Invoke``, its process is one of ``context.free``.
-3. ``Exhausted`` is final. ``Pending`` is not: it lasts until a call completes or its time ``until``
-   is reached.
+3. ``Exhausted`` is final. ``Pending`` is not: it ends when a call completes, or at the time
+   ``Pending.until``.
 
 The caller must report every completed call with ``update``.
 """
@@ -207,8 +207,8 @@ class Stagger:
 class Mix:
     """Takes each call from one of ``inners`` at random, until all are exhausted.
 
-    If the chosen one is pending, the others wait, too; otherwise the mixture would depend on which
-    generator is slow.
+    If the chosen generator has no call ready yet (``Pending``), no other is tried. Otherwise the
+    mixture would depend on which generator is slow.
     """
 
     inners: tuple[Generator, ...]
@@ -237,7 +237,7 @@ class Mix:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Makes only the calls of ``inner`` that ``keep`` accepts."""
+    """Wraps the generator ``inner``, and skips each call for which ``keep(call)`` is false."""
 
     keep: Callable[[Call], bool]
     inner: Generator
@@ -297,7 +297,7 @@ class EachWorker:
 
 @dataclass(frozen=True, slots=True)
 class Phases:
-    """Runs ``inners`` in order; each begins when no call of the one before is in flight."""
+    """Runs generators one after another, and waits between them until no call is in flight."""
 
     inners: tuple[Generator, ...]
 

@@ -30,7 +30,10 @@ from hearsay.workloads.generators.base import (
 
 @dataclass(frozen=True, slots=True)
 class Sleep:
-    """Pauses for ``duration`` nanoseconds from the first call of ``next``, as in ``Phases``."""
+    """Makes no call, and ends ``duration`` nanoseconds after ``next`` is first called.
+
+    Put it between two generators in ``Phases`` to get a pause.
+    """
 
     duration: Nanos
     until: Nanos | None = None
@@ -67,7 +70,7 @@ class Map:
 
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """Leaves at least ``interval`` nanoseconds between two calls, over all processes together."""
+    """Keeps calls at least ``interval`` nanoseconds apart, even those of different processes."""
 
     interval: Nanos
     inner: Generator
@@ -162,7 +165,7 @@ class CycleTimes:
 class ProcessLimit:
     """Ends ``inner`` before more than ``processes_max`` different processes have made calls.
 
-    This bounds the number of indeterminate calls, as each process makes at most one.
+    This also bounds the number of indeterminate calls, because such a call ends its process.
     """
 
     processes_max: int
@@ -209,7 +212,7 @@ class EachProcess:
 
     original: Generator
     copies: tuple[tuple[ProcessId, Generator], ...] = ()
-    """A (process, generator) pair for each worker's latest process, in order of first use."""
+    """Each worker's current process, paired with that process's own copy of ``original``."""
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         copies = dict(self.copies)
@@ -309,14 +312,14 @@ class Reserve:
 
 LAST_READS: Final = 3
 LAST_READS_APART: Final = Nanos(300_000_000)
-"""The pause between final reads, in nanoseconds, so that lagging nodes can catch up."""
+"""The nanoseconds between one final read and the next, so that lagging nodes can catch up."""
 
 
 def each_when_settled(reads: Sequence[Call]) -> Generator:
-    """Return a generator in which every worker lets lagging nodes catch up, then makes ``reads``.
+    """Return a generator in which every worker makes ``reads``, after a wait for lagging nodes.
 
-    Each read is repeated until it is answered. Otherwise the last answered read could be an
-    earlier, stale one.
+    A worker waits by repeating the first read ``LAST_READS`` times, with pauses. Then it repeats
+    each read until it is answered. Otherwise the last answered read could be an earlier, stale one.
     """
     settling = (Delay(LAST_READS_APART, Repeat(once(read), LAST_READS)) for read in reads[:1])
     answered = (UntilOk(Delay(LAST_READS_APART, Repeat(once(read)))) for read in reads)
@@ -329,12 +332,15 @@ def on_workers(count: int, inner: Generator) -> Reserve:
 
 
 def _inward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
-    """Renumber ``process`` for one part of a ``Reserve``, which has ``count`` workers."""
+    """Convert a process ID of the whole run to the ID that one part of a ``Reserve`` sees.
+
+    That part has ``count`` of the run's workers, from worker ``first`` on, and numbers them from 0.
+    """
     generation, worker = divmod(process, workers)
     return ProcessId(generation * count + worker - first)
 
 
 def _outward(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
-    """Undo ``_inward``."""
+    """Convert a process ID within one part of a ``Reserve`` back to its ID in the whole run."""
     generation, worker = divmod(process, count)
     return ProcessId(generation * workers + worker + first)

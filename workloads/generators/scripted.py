@@ -30,9 +30,9 @@ class ScriptedCall:
 
 @dataclass(frozen=True, slots=True)
 class Scripted:
-    """Makes each of ``calls``, which are sorted by time, when it is due; then stays pending.
+    """Makes each of ``calls`` when it is due; they must be sorted by time.
 
-    It is never exhausted, so that the run continues through any faults after the last call.
+    It never ends, so that the run continues through any faults after the last call.
     ``position`` is the index of the next call. ``overdue`` holds earlier calls that still wait for
     their worker to become free.
     """

@@ -1,4 +1,4 @@
-"""Explain that a value was found more often than operations can have installed it."""
+"""Explain that a register changed to a value more often than that value was written."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from hearsay.checker.linearizability.search.search import Counted
 from hearsay.histories.quantities import how_often
 
 COUNTED: Final = (
-    "proof by counting: if any one of the operations that found a value were left out, there would"
-    " be enough writes to explain the rest"
+    "proof by counting: there are too few writes to explain all these answers; without any one of"
+    " the answers, there would be enough"
 )
 _TIMES_SHOWN: Final = 3
 _BRINGERS_SHOWN: Final = 4
 
 
 def tell_of_counts(counted: Counted, acts: Acts) -> str:
-    """Describe how often the value was seen to come back, and which ops can have written it."""
+    """Describe how often one value reappeared after others, and which ops can have written it."""
     times, last = len(counted.seers), counted.seers[-1]
     value = describe_seen(last)
     began = counted.others[0]
@@ -33,17 +33,17 @@ def tell_of_counts(counted: Counted, acts: Acts) -> str:
         shown.append("and so on")
     return (
         f"{value} appeared {how_often(times)} from {since} to {acts.clock(last.completed)}, "
-        f"each time after another value: {', '.join(shown)}; each time a different operation must "
-        f"have written it, but {_can_have(counted, acts)}"
+        f"with other values in between: {', '.join(shown)}; each appearance needs a write of its "
+        f"own, but {_can_have(counted, acts)}"
     )
 
 
 def _can_have(counted: Counted, acts: Acts) -> str:
     bringers = [f"{acts.attempt(op)}{of_unknown_outcome(op)}" for op in counted.bringers]
     if not bringers:
-        return "no operation can have done so"
+        return "no operation can have written it"
     shown = bringers[:_BRINGERS_SHOWN]
     more = len(bringers) - len(shown)
     if more:
         shown.append(f"and {more} more")
-    return f"only {len(bringers)} can have done so: {', '.join(shown)}"
+    return f"only {len(bringers)} can have written it: {', '.join(shown)}"

@@ -56,8 +56,9 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
     """Return the dependencies for an ``ElementModel``.
 
-    An op depends on an extra graph node for the element, and that node on the element's ops.  This
-    takes fewer edges than linking the ops directly.
+    The result is a graph, as in ``dependencies``.  Each change, such as ("added", 3), gets an extra
+    node.  Ops that rely on the change point to that node, and the node points to the ops that make
+    the change.  This takes fewer edges than linking the ops directly.
     """
     nodes: dict[Hashable, int] = {}
     needed: list[list[int]] = [[] for _ in ops]
@@ -79,7 +80,7 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
 
 
 def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
-    """Return the dependencies for a text.
+    """Return the graph of ``dependencies`` for a string that ops write, append to and read.
 
     Each string that was written or appended gets an extra graph node, which depends on the ops that
     wrote it.  A read depends on the nodes of the strings that may make up its answer.
@@ -109,9 +110,9 @@ def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
 
 
 def _by_tenure(ops: Sequence[Op]) -> list[list[int]]:
-    """Return the dependencies for a lock: an acquisition and its release depend on each other.
+    """Return the ``dependencies`` for a lock: an acquisition and its release are kept together.
 
-    If an owner's acquisitions and releases do not alternate, all its ops depend on each other.
+    If an owner's acquisitions and releases do not alternate, all its ops are kept together.
     """
     needed: list[list[int]] = [[] for _ in ops]
     for mine in _by_owner(ops):
@@ -127,7 +128,7 @@ def _by_tenure(ops: Sequence[Op]) -> list[list[int]]:
 
 
 def _by_owner(ops: Sequence[Op]) -> list[list[int]]:
-    """Return the positions of each owner's operations."""
+    """Group the positions of acquisitions and releases by lock owner, skipping failed ones."""
     owners: dict[Hashable, list[int]] = {}
     for position, op in enumerate(ops):
         if isinstance(op.call, Acquire | Release) and not isinstance(op.outcome, Failed):
@@ -205,8 +206,8 @@ class Sources:
     def of(self, op: Op) -> list[int]:
         """Return the positions of the writes whose value ``op`` may have seen.
 
-        If there are none, return the last answered write of that value that began in time, so that
-        the evidence shows it being overwritten. Failing that, return a failed write of it, if any.
+        If no write qualifies, return one that helps to explain why: the last answered write of the
+        value that began before ``op`` ended (it was overwritten), or else a failed write, if any.
         """
         if isinstance(op.outcome, Failed):
             return []
@@ -237,13 +238,17 @@ class Sources:
         return serving
 
     def _latest_effect(self, op: Op) -> Nanos:
-        """Return the latest time at which ``op`` can take effect and still affect an answer."""
+        """Return the latest time at which it can matter that ``op`` takes effect.
+
+        That is its completion or, if it is indeterminate, the last time that any op needs its
+        value.
+        """
         if op.completed != FOREVER:
             return op.completed
         return self._needed_until.get(self._model.installs(op.call, None), _NEVER)
 
     def _latest_needs(self, ops: Sequence[Op]) -> dict[Hashable, Nanos]:
-        """Return, for each value, the latest time at which some operation may find it."""
+        """Map each value to the latest completion among the ops that read or expect it."""
         until: dict[Hashable, Nanos] = {}
         for op in ops:
             value = self._model.needs(op.call, answer_of(op))
@@ -258,9 +263,11 @@ class _Overwriters:
     def __init__(self, certain: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
         self._completed: list[Nanos] = []
         self._best: list[tuple[Nanos, Hashable, Nanos]] = []
-        """One triple for each prefix of these operations: the latest invocation time, the value
-        that this op installed, and the latest invocation time among the ops that installed other
-        values."""
+        """Entry ``i`` summarizes the first ``i + 1`` writes to complete.
+
+        It is (the latest invocation among them, the value of the write invoked then, the latest
+        invocation among the writes of other values).
+        """
         latest, value, runner_up = _NEVER, None, _NEVER
         for completed, invoked, installed in sorted(certain, key=lambda each: each[:2]):
             if installed == value:
@@ -275,8 +282,8 @@ class _Overwriters:
     def latest_start(self, value: Hashable, *, before: Nanos) -> Nanos:
         """Return the latest invocation time of a write of any value other than ``value``.
 
-        Only writes that completed before the time ``before`` count. If a write of ``value``
-        completed before the returned time, it was certainly overwritten.
+        ``before`` is a cutoff: writes that had not completed by then are ignored. A write of
+        ``value`` that ended earlier than the result was certainly overwritten by the cutoff.
         """
         count = bisect_left(self._completed, before)
         if not count:

@@ -63,7 +63,7 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
             lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
             return Told(
                 f"{lacking} at {clock(read.completed)}, although process {add.process} had finished"
-                f" adding that at {clock(add.completed)}, before that read began",
+                f" adding it at {clock(add.completed)}, before the read began",
                 "Missing element",
                 lacking,
             )
@@ -109,7 +109,9 @@ class _Tale:
     clock: Clock
 
     def of(self, op: Op, token: Hashable) -> Told | None:
-        """Explain what is wrong with the element ``token`` in the answer of ``op``, or return None.
+        """Explain what is wrong with one element in the answer of ``op``, or return None.
+
+        ``token`` names the element; it is a tag from ``ElementModel.relies_on``.
 
         Three things are checked: nobody added the element, it was added only after ``op`` ended, or
         it was dequeued more often than it was enqueued.
@@ -136,14 +138,18 @@ class _Tale:
             who = " and ".join(
                 f"process {each.process} (at {self.clock(each.completed)})" for each in taken
             )
-            return Told(f"{element} was taken by {who}, but put in only {how_often(len(sources))}")
+            times = how_often(len(sources))
+            return Told(f"{element} was taken by {who}, but it was enqueued only {times}")
         return None
 
 
 def _is_seen(op: Op, token: Hashable) -> bool:
-    """Return whether ``token`` stands for an element that the answer of ``op`` shows as present."""
+    """Return whether the answer of ``op`` shows a certain element of the collection as present.
+
+    ``token`` names the element; it is a tag from ``ElementModel.relies_on``.
+    """
     answers = op.outcome.values if isinstance(op.outcome, Ok) else ()
-    assert isinstance(token, tuple | str), "tokens are tuples, or one word"
+    assert isinstance(token, tuple | str), "relies_on must return tuples or strings"
     if isinstance(token, str):
         return False
     name = token[0]
@@ -152,20 +158,20 @@ def _is_seen(op: Op, token: Hashable) -> bool:
 
 
 def _taken(token: Hashable) -> Hashable:
-    assert isinstance(token, tuple), "only elements are taken"
+    assert isinstance(token, tuple), "the tag of a dequeued element must be a tuple"
     return ("out", token[-1])
 
 
 def _name(token: Hashable) -> str:
-    """Describe the element in a token.
+    """Describe the element that a tag from ``ElementModel.relies_on`` is about.
 
-    A token is the element's ``identity``, alone or paired with a key or a tag such as "in".
+    Such a tag is the element's ``identity``, alone or paired with a key or a word such as "in".
     """
     return describe_value(_element(token))
 
 
 def _element(token: Hashable) -> Value:
-    assert isinstance(token, tuple), "only elements have names"
+    assert isinstance(token, tuple), "a tag that names an element must be a tuple"
     pair = token if isinstance(token[0], type) else token[-1]
     value: Value = pair[1]
     return value

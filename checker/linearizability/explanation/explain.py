@@ -1,7 +1,7 @@
 """Explain why a key is not linearizable, in words that a person can check by hand.
 
-Every sentence claims only what holds in the whole history of the key, and its claims alone rule
-out every linearization.
+An explanation states only facts that hold in the whole history of the key, and those facts are
+enough to rule out every linearization.
 """
 
 from __future__ import annotations
@@ -67,7 +67,10 @@ _TAIL_SHOWN: Final = 5
 _ORDER_MAX: Final = 500
 _EASY_STATES_MAX: Final = 1_000
 _PREFIX_STATES_MAX: Final = 25_000
-"""Finding the longest explainable prefix is optional, so it gets only about a second."""
+"""The limit on configurations (about a second) when looking for the first impossible answer.
+
+It is low because an explanation can do without that answer.
+"""
 
 
 def explain(
@@ -153,9 +156,10 @@ def _of_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] |
 def _known(
     key: str, part: History, stuck: Stuck, model: Model[State], budget: Budget
 ) -> Anomaly | None:
-    """Build an ``Anomaly`` from ``stuck.counted`` or ``stuck.nearby``; None if both are None.
+    """Build an ``Anomaly`` from the proof that the search left in ``stuck``; None if it left none.
 
-    The anomaly may blame a later answer than the first impossible one.
+    The proof is a count of writes (``counted``) or an impossible excerpt of the history
+    (``nearby``). It may concern a later answer than the first impossible one.
     """
     if stuck.counted is not None:
         evidence = stuck.counted.ops()
@@ -197,7 +201,10 @@ def _remarks(reduced: Reduced) -> tuple[str, ...]:
 
 
 def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
-    """Return the last operations of a linearization of the longest linearizable prefix."""
+    """Return op indices in an order that explains all answers before the impossible one.
+
+    Only the last ``_ORDER_MAX`` are kept.
+    """
     if prefix is None or not prefix.dead_ends:
         return ()
     return prefix.dead_ends[0].order[-_ORDER_MAX:]
@@ -236,7 +243,8 @@ def _prefix_lines(part: History, stuck: Stuck | None, clock: Clock) -> list[str]
         order = ends[0].order
         more = len(order) > _TAIL_SHOWN
         tail = " | ".join(_briefly(part.op(index)) for index in order[-_TAIL_SHOWN:])
-        lines.append(f"one order that explains them {'ends with' if more else 'is'}: {tail}")
+        verb = "ends with" if more else "is"
+        lines.append(f"one order that explains the earlier answers {verb}: {tail}")
     lines += [_describe_dead_end(end) for end in ends[:_DEAD_ENDS_SHOWN]]
     if len(ends) > _DEAD_ENDS_SHOWN:
         lines.append(f"and {len(ends) - _DEAD_ENDS_SHOWN} more possible states, none of which fits")
@@ -246,15 +254,15 @@ def _prefix_lines(part: History, stuck: Stuck | None, clock: Clock) -> list[str]
 def _answers_before(count: int) -> str:
     match count:
         case 0:
-            return "no answer came before it"
+            return "there is no earlier answer"
         case 1:
-            return "the answer before it can be explained"
+            return "the only earlier answer can be explained"
         case _:
-            return f"the {count:,} answers before it can be explained"
+            return f"the {count:,} earlier answers can be explained"
 
 
 def _describe_dead_end(end: DeadEnd) -> str:
-    return f"possible state {end.state}: {end.reason}"
+    return f"possible state {end.state} does not fit: {end.reason}"
 
 
 def _briefly(op: Op) -> str:
@@ -267,8 +275,8 @@ def _briefly(op: Op) -> str:
 class _Story:
     """The input of an explanation: a key's ``ops``, the ``evidence``, and the op to blame.
 
-    That op is ``stuck.op``. ``is_stretch`` is true if the evidence has no linearization from any
-    initial state.
+    That op is ``stuck.op``. ``is_stretch`` is true if the evidence is an excerpt from the middle of
+    the history (a ``Stretch``), which is impossible whatever state the object had before.
     """
 
     ops: Sequence[Op]
@@ -299,7 +307,10 @@ class _Story:
         return Told(sentence, "Impossible answer", Acts(self.clock).did(self.stuck.op))
 
     def _of_core(self, model: Model[State]) -> Told | None:
-        """Run the near-linear algorithm on the evidence; explain its ``Clash``, or return None."""
+        """Explain the violation with the reason that the model's near-linear algorithm gives.
+
+        Return None if no such algorithm applies, or if it finds no violation in the evidence.
+        """
         identified = known_as(model)
         if identified is None or isinstance(model, CasRegister):
             return None
@@ -335,7 +346,7 @@ class _Story:
 
 
 def _that(op: Op) -> str:
-    """Return the word "that " if ``Acts.did`` describes the op with a whole sentence, else ""."""
+    """Return "that " if grammar needs it between "explains" and ``Acts.did(op)``, else ""."""
     is_empty = isinstance(op.call, Dequeue) and op.outcome == Ok()
     return (
         "that " if is_empty or isinstance(op.call, Read | CompareAndSet | Acquire | Release) else ""

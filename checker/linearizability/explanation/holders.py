@@ -15,7 +15,7 @@ def tell_of_holders(evidence: Sequence[Op], clock: Clock) -> str | None:
     This works if the evidence is two acquisitions without a release in between.
 
     Args:
-        evidence: Operations without linearization.
+        evidence: A set of operations that is not linearizable.
         clock: Formats moments.
     """
     granted = [op for op in evidence if isinstance(op.call, Acquire) and isinstance(op.outcome, Ok)]

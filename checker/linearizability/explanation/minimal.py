@@ -20,20 +20,23 @@ if TYPE_CHECKING:
     from hearsay.histories.columns import Columns
 
 NOT_MINIMAL: Final = "the evidence may not be minimal: reducing it further took too long"
-_OPEN: Final = Indeterminate("no answer by then")
+_OPEN: Final = Indeterminate("answered only after this prefix of the history ends")
 _WINDOW_AT_FIRST: Final = 64
 _STATES_MAX: Final = 5_000
 _EASY_STATES_MAX: Final = 500
-"""The limit on configurations in Python; harder subsets go to the compiled algorithms."""
+"""The configurations to try in Python on a subset of the ops, before using compiled code."""
 _WORK_MAX: Final = 1_000_000
 """The most operations and configurations to examine in total: a few seconds of work."""
 _WORK_IN_PYTHON_MAX: Final = 100_000
-"""After this much work, importing the compiled search pays off: it is a hundred times as fast."""
+"""After examining this many ops and configurations, switch to the compiled search.
+
+It is slow to import, but a hundred times as fast.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Reduced:
-    """Operations that have no linearization, and include all their ``dependencies``.
+    """A non-linearizable subset of a history, which includes the ``dependencies`` of each op.
 
     ``is_minimal`` is true if removing any one operation, along with those that depend on it, would
     remove the violation. It is false if the reduction ran out of budget.
@@ -54,11 +57,11 @@ def minimal_part(
     """Shrink ``ops``, which have no linearization, to a minimal subset that has none either.
 
     ``stuck`` is where a search of ``ops`` got stuck, or None if there was no search.  ``is_first``
-    says that ``stuck.op`` has the first impossible answer.  In that case the evidence includes
-    ``stuck.op``, and no operation invoked after it completed.
+    says that ``stuck.op`` has the first impossible answer.  In that case the result includes
+    ``stuck.op``, and leaves out all operations that began after ``stuck.op`` ended.
 
-    Cost: O(k log n) searches, where k ops remain, out of the n in the shortest window of the
-    history that is not linearizable by itself.
+    Cost: O(k log n) searches.  Here k is the size of the result, and n the size of the shortest
+    non-linearizable window of the history.
     """
     known = _beginning(ops, stuck.op.completed) if stuck is not None and is_first else ops
     reduced = _reduced(known, stuck, model, budget)
@@ -76,13 +79,13 @@ def minimal_part(
 def minimal_stretch(
     stretch: Stretch, whole: Sequence[Op], model: Model[State], budget: Budget
 ) -> tuple[Reduced, Stuck | None]:
-    """Shrink ``stretch`` to minimal evidence; also return the ``Stuck`` from searching the result.
+    """Shrink ``stretch``, an excerpt of ``whole`` that is impossible whatever value came before.
 
-    A stretch is an excerpt of ``whole`` that has no linearization from any initial value.
+    An op is kept only together with all writes in the excerpt that it may have read from.
+    Otherwise, removing a write could create a violation that the history does not have.
 
-    An operation is kept only together with all writes in the stretch whose value it may have seen.
-    So after shrinking, as before, that value comes from one of those writes or from before the
-    stretch.
+    Return the remaining ops, and where a search of them gets stuck (None if it does not prove
+    that).
     """
     oracle = _StretchOracle(stretch, budget)
     reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halved()
@@ -94,7 +97,7 @@ def minimal_stretch(
 
 
 class _StretchOracle:
-    """Decides which parts of a ``Stretch`` have no linearization from any initial value."""
+    """Decides whether a subset of a history's excerpt is impossible, whatever value came before."""
 
     def __init__(self, stretch: Stretch, budget: Budget) -> None:
         self._stretch = stretch
@@ -126,9 +129,8 @@ def _reduced(
 def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
     """Return the ops invoked by ``until``, with those answered later made indeterminate.
 
-    If the whole history is linearizable, so is this prefix.  So if the prefix is not linearizable,
-    the evidence needs no later call.  (The converse does not hold: a later answer may be what rules
-    out every order.)
+    A violation in this prefix is also a violation in the whole history.  A linearizable prefix
+    proves nothing, because a later answer may still rule out every order.
     """
     return [
         changed(op, outcome=_OPEN, completed=FOREVER)
@@ -140,7 +142,7 @@ def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
 
 
 class _Oracle(Generic[State]):
-    """Decides which parts of an object's operations certainly have no linearization.
+    """Decides whether a subset of an object's operations is certainly not linearizable.
 
     It searches in Python first.  Once that takes too many configurations, it asks the
     near-linear algorithm, if there is one, and then the compiled search.
@@ -156,7 +158,7 @@ class _Oracle(Generic[State]):
         self._is_hard = self._refuter is not None
         self._columns: Columns | None = None
         self.left_open = False
-        """True if some part was too hard to judge."""
+        """True if some subset of the ops was too hard to judge."""
         self._work = 0
 
     def is_bad(self, positions: Sequence[int]) -> bool:
@@ -205,17 +207,20 @@ class _Oracle(Generic[State]):
 
 
 class Oracle(Protocol):
-    """A test of subsets of ops for ``Reduction``: ``is_bad`` is true for a certain violation."""
+    """The test that ``Reduction`` applies to subsets of ops.
+
+    ``is_bad`` returns true only if the subset is proven not to be linearizable.
+    """
 
     @property
     def left_open(self) -> bool:
-        """Return whether some part was too hard to judge."""
+        """Return whether ``is_bad`` has given up on any subset of the ops as too hard."""
         ...
 
     def is_bad(self, positions: Sequence[int]) -> bool: ...
 
     def is_spent(self) -> bool:
-        """Return whether the oracle has used up its budget and should not be asked again."""
+        """Return whether the time or work allowed for calls of ``is_bad`` is used up."""
         ...
 
 
@@ -225,7 +230,7 @@ class Reduction:
     Args:
         ops: All operations, which together have no linearization.
         sources: The dependency graph of ``ops``, as ``dependencies`` returns it.
-        oracle: Judges parts of these ops.
+        oracle: Tells whether a subset of ``ops`` still has a violation.
     """
 
     def __init__(self, ops: Sequence[Op], sources: Sequence[Sequence[int]], oracle: Oracle) -> None:
@@ -236,7 +241,7 @@ class Reduction:
     def window(self, stuck: Stuck) -> list[Op] | None:
         """Return a non-linearizable subset: the ops near ``stuck.op``, and their dependencies.
 
-        Start with the last few ops invoked before it completed, and double their number as needed.
+        Start with the last few ops that began before ``stuck.op`` ended, and keep doubling them.
         Return None if no such ops are found within the budget.
         """
         before = [at for at, op in enumerate(self._ops) if op.invoked <= stuck.op.completed]
@@ -251,9 +256,10 @@ class Reduction:
         return None
 
     def _recent(self, before: Sequence[int], size: int) -> list[int]:
-        """Return the last ``size`` positions in ``before``, plus earlier ops that overlap those.
+        """Return the positions of the latest few ops, and of earlier ops that overlap them.
 
-        Earlier ops that never completed are left out.
+        ``before`` has the positions to choose from, and ``size`` says how many to take from its
+        end. Earlier ops that never completed are left out.
         """
         latest = before[-size:]
         began = self._ops[latest[0]].invoked
@@ -262,7 +268,7 @@ class Reduction:
         ]
 
     def halved(self) -> Reduced:
-        """Leave out ever smaller chunks while the rest has no linearization (Zeller's ddmin)."""
+        """Remove ever smaller chunks of ops as long as a violation remains (Zeller's ddmin)."""
         dependents: list[list[int]] = [[] for _ in self._sources]
         for position, needed in enumerate(self._sources):
             for source in needed:
@@ -284,10 +290,10 @@ class Reduction:
         return Reduced(tuple(self._ops[at] for at in sorted(kept)), is_minimal)
 
     def _vital(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
-        """Return the positions of ops that ``halved`` need not try to leave out.
+        """Return the positions of some ops that are known to be needed, so shrinking can skip them.
 
-        These are the op with the most dependents, and everything that it depends on. The result is
-        empty if the violation remains without that op.
+        Take the op that the most others depend on. If the rest is not provably wrong without it,
+        return that op and its dependencies. Otherwise return the empty set.
         """
         hub = max(kept, key=lambda at: (len(dependents[at]), -at), default=None)
         if hub is None or self._oracle.is_bad(sorted(kept - self._closure([hub], dependents))):

@@ -66,7 +66,7 @@ class Acts:
             case Release(), Ok():
                 return f"process {op.process} released the lock"
             case Dequeue(), Ok(values=()):
-                return f"process {op.process} found nothing to take"
+                return f"process {op.process} found the queue empty"
             case _, Ok(values=values) if values:
                 answer = describe_outcome(op.call, op.outcome)
                 return f"process {op.process}'s {describe_call(op.call)} {answer}"
@@ -117,7 +117,7 @@ class Acts:
 
 
 def describe_seen(op: Op) -> str:
-    assert isinstance(op.outcome, Ok), "only an answered op saw something"
+    assert isinstance(op.outcome, Ok), "only an answered op has a value to describe"
     value: Value = op.outcome.values[0]
     return describe_value(value)
 
@@ -135,15 +135,16 @@ def of_unknown_outcome(op: Op) -> str:
 def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Told:
     """Explain that an op saw a value that only the ``failed`` operations can have written.
 
-    ``saw`` and ``briefly`` describe that op, for the sentence and for the headline.
+    The two strings describe the op that saw the value: ``saw`` begins the full sentence ("process
+    4 read 7 at 1.2 s"), and ``briefly`` begins the headline ("process 4 read 7").
     """
     first = failed[0]
     assert isinstance(first.outcome, Failed), "callers pass only failed operations"
-    which = "its only source failed and" if len(failed) == 1 else "all its sources failed and"
+    which = "the only write" if len(failed) == 1 else "every write"
     such = ":" if len(failed) == 1 else ", such as"
     reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
     return Told(
-        f"{saw}, but {which} so must not take effect{such} {acts.attempt(first)} at"
+        f"{saw}, but {which} of that value was reported as failed{such} {acts.attempt(first)} at"
         f" {acts.clock(first.invoked)}{reason}",
         "Failed write took effect",
         f"{briefly}, although {acts.attempt(first)} had failed",

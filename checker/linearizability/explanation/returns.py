@@ -1,9 +1,9 @@
-"""Explain why an object cannot have returned to a value after it held another one.
+"""Explain why a register cannot have gone back to an old value that was overwritten.
 
-An operation that found the value needs a source: an operation that installed it after the other
-value was there.  Each candidate is ruled out for one of three reasons: it had already completed, it
-is a compare-and-set whose expected value was gone, or another answer requires it to have taken
-effect earlier.
+Suppose that a register held A, then B, and a later read returns A.  Some write of A (a *source*)
+must then have taken effect after B.  Each candidate is ruled out for one of three reasons: it had
+already completed, it is a compare-and-set whose expected value was gone, or another answer requires
+it to have taken effect earlier.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from hearsay.histories.op import Op, ProcessId, answer_of, changed, precedes
 
 _EVIDENCE_MAX: Final = 64
 _SOURCES_MAX: Final = 4
-"""The most candidate writes to rule out one by one; with more, the explanation is too long."""
+"""An explanation rules out at most this many writes one by one; more would make it too long."""
 
 
 def tell_of_returns(
     evidence: Sequence[Op], accused: Op, model: ValueModel, acts: Acts, budget: Budget
 ) -> str | None:
-    """Explain that the value ``accused`` saw was overwritten and cannot have been restored.
+    """Explain that the op ``accused`` saw an overwritten value that nothing can have restored.
 
     Return None unless each op that may have restored the value can be ruled out separately.
 
@@ -41,7 +41,7 @@ def tell_of_returns(
         evidence: Ops that have no linearization, and include all their ``dependencies``.
         model: Tells which values operations install and find.
         acts: Describes operations.
-        budget: Applies to each search of the evidence; there is one search per source.
+        budget: Applies to each search of the evidence; there is one search per candidate write.
     """
     answer = answer_of(accused)
     if answer is None or model.needs(accused.call, answer) is None or len(evidence) > _EVIDENCE_MAX:
@@ -51,7 +51,7 @@ def tell_of_returns(
 
 @dataclass(frozen=True, slots=True)
 class _Return:
-    """Builds the explanation that the op ``seer`` saw a value that was overwritten for good."""
+    """Builds the explanation that an op (``seer``) saw a value that was overwritten for good."""
 
     evidence: Sequence[Op]
     model: ValueModel
@@ -84,7 +84,7 @@ class _Return:
             reasons.insert(0, f"{what} had finished by {self.acts.clock(last.completed)}")
         return (
             f"{self.acts.saw(self.seer)}, although {self.acts.attempt(other)} had finished at "
-            f"{self.acts.clock(other.completed)}, before that {noun(self.seer.call)} began, and "
+            f"{self.acts.clock(other.completed)}, before the {noun(self.seer.call)} began, and "
             f"nothing can have brought {describe_seen(self.seer)} back: "
             f"{'; '.join(filter(None, reasons))}"
         )
@@ -94,7 +94,10 @@ class _Return:
         return self.model.needs(self.seer.call, answer_of(self.seer))
 
     def _other(self) -> Op | None:
-        """Return the latest op before ``seer`` that saw or wrote a different value, or None."""
+        """Return the latest op that proves the stale value was overwritten, or None.
+
+        Such an op saw or wrote another value, and ended before the stale op (``self.seer``) began.
+        """
         before = [
             op
             for op in self.evidence
@@ -130,11 +133,13 @@ class _Return:
         which = f"{self.acts.attempt(source)}{of_unknown_outcome(source)}"
         stuck = rest[found.op.index]
         if stuck is late:
-            return f"{which} would have had to find {describe_found(source)}, which was gone"
+            return (
+                f"{which} needed the value {describe_found(source)}, which was overwritten by then"
+            )
         what = f"{self.acts.did(stuck)} at {self.acts.clock(stuck.completed)}"
         if self.model.needs(stuck.call, answer_of(stuck)) == self._wanted:
-            return f"{which} must have come earlier, as only it explains that {what}"
-        return f"{which} cannot have come that late, as nothing would then explain that {what}"
+            return f"{which} must have taken effect earlier, or nothing explains why {what}"
+        return f"{which} cannot have restored it, or nothing explains why {what}"
 
 
 def _certain(op: Op) -> Ok:

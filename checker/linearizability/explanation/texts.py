@@ -51,8 +51,9 @@ def tell_of_texts(
         if is_newer and change.completed < read.invoked:
             missed = f"{describe_value(piece)}, which process {change.process} had {did}"
             told = Told(
-                f"{Acts(clock).saw(read)} and missed {missed} by {clock(change.completed)}, before"
-                " that read began; no later write explains that text",
+                f"{Acts(clock).saw(read)} and missed {missed}; that change had finished at"
+                f" {clock(change.completed)}, before the read began, and no later write explains"
+                " the text",
                 "Stale read",
                 f"process {read.process} missed {missed}",
             )

@@ -60,8 +60,8 @@ def tell_of_values(
 def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) -> str:
     """Name the ops that may have installed the value that ``op`` found; return "" if none did.
 
-    The result is a clause to append to the explanation of why ``op`` is impossible. The clause says
-    that none of these ops can be the last write before ``op`` without contradicting other answers.
+    The result is a clause to append to an explanation: "; 7 can only have come from process 2's
+    write of 7, but ...".
     """
     facts, acts = _Facts(ops, model), Acts(clock)
     if facts.seen(op) is None:
@@ -76,7 +76,7 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
         sources[_SOURCES_SHOWN:] = [f"{more} others"]
     return (
         f"; {describe_seen(op)} can only have come from {' or '.join(sources)}, but no order that "
-        f"explains the other answers has that as the last change before this operation"
+        f"explains the other answers leaves that value in place for this operation"
     )
 
 
@@ -84,8 +84,9 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
 class _Tale:
     """The kinds of explanation that ``tell_of_values`` tries until one applies.
 
-    Each method explains why ``op`` cannot have seen its value, or returns None if it does not
-    apply. ``changes`` are the ops of the evidence that certainly found one value and left another.
+    Each method takes an op and tries one reason why its answer is impossible. It returns None if
+    that reason does not apply. ``changes`` are the compare-and-sets in the evidence that certainly
+    changed the value.
     """
 
     evidence: Sequence[Op]
@@ -124,7 +125,7 @@ class _Tale:
         )
 
     def overwritten(self, op: Op) -> Told | None:
-        """Explain a stale read: all writes of the value were overwritten before ``op`` began."""
+        """Explain a stale read: the value that ``op`` saw was overwritten before ``op`` began."""
         value = describe_seen(op)
         over = self.facts.sources_over(op)
         for other in sorted(self.evidence, key=lambda each: each.invoked):
@@ -141,7 +142,7 @@ class _Tale:
                 again += " until later"
             finished = (
                 f"{self.acts.saw(op)}, although {self.acts.attempt(other)} had finished at "
-                f"{self.clock(other.completed)}, before that {noun(op.call)} began, and {again}"
+                f"{self.clock(other.completed)}, before the {noun(op.call)} began, and {again}"
             )
             name = "Stale read"
             brief = self._stale(op, other)
@@ -167,9 +168,9 @@ class _Tale:
             ):
                 return Told(
                     f"{self.acts.saw(op)}, although {self.acts.attempt(other)} had finished at "
-                    f"{self.clock(other.completed)}, before that {noun(op.call)} began: "
-                    f"both can only have found what {self.acts.attempt(sources[0])} left, but "
-                    f"the earlier one replaced it",
+                    f"{self.clock(other.completed)}, before the {noun(op.call)} began: "
+                    f"the value can only have come from {self.acts.attempt(sources[0])}, and "
+                    f"that change had already replaced it",
                     "Stale read",
                     self._stale(op, other),
                 )
@@ -196,17 +197,17 @@ class _Tale:
         often = f"only {how_often(times)}"
         changers = " and ".join(f"process {each.process}" for each in rivals)
         return Told(
-            f"{claims} {both} succeeded, although {describe_seen(op)} was there {often}: "
-            f"each must have found and replaced it",
+            f"{claims} {both} succeeded, although the register took the value "
+            f"{describe_seen(op)} {often}: each of them must have replaced that value",
             "Lost update",
-            f"{changers} {both} replaced {describe_seen(op)}, which was there {often}",
+            f"{changers} {both} replaced {describe_seen(op)}, which the register held {often}",
         )
 
     def both_at_once(self, one: Zone, other: Zone, model: ValueModel) -> Told:
         """Explain that the register would have had to hold two values at the same time.
 
-        It must have held the values of ``one`` for a whole interval, and the values of ``other``
-        fit neither before nor after that interval.
+        Each ``Zone`` is an interval in which the register must have held a value (or a chain of
+        values linked by compare-and-sets). The second zone fits neither before nor after the first.
         """
         ours, theirs = self._values_of(one, model), self._values_of(other, model)
         begun = (
@@ -217,7 +218,7 @@ class _Tale:
         until = f"{self.clock(one.not_ended_at)}, when {self.acts.attempt(one.last)} began"
         after = f"{self.acts.attempt(other.last)} began at {self.clock(other.not_ended_at)}"
         before = (
-            f"{theirs} was there from the start"
+            f"the register began with {theirs}"
             if other.first is None
             else f"{self.acts.attempt(other.first)} had finished at {self.clock(other.begun_by)}"
         )
@@ -229,7 +230,7 @@ class _Tale:
         )
 
     def _values_of(self, zone: Zone, model: ValueModel) -> str:
-        """Name the values of a zone: ``3``, or ``2 and then 5`` if 2 was changed into 5."""
+        """Name the values held during ``zone``: ``3``, or ``2 and then 5`` if a cas changed it."""
         names = {
             value: text
             for op in self.evidence
@@ -274,13 +275,13 @@ class _Facts:
         return self.seen(op) == self._model.initial
 
     def installers(self, op: Op) -> list[Op]:
-        """Return the ops that may have installed what ``op`` saw, except ``op`` itself."""
+        """Return the other ops that may have written the value that ``op`` saw."""
         return [each for each in self._installers.get(self.seen(op), []) if each is not op]
 
     def serving(self, op: Op) -> list[Op]:
         """Return the writes that ``op`` may have read from, given their values and timing.
 
-        If there are none, the result may be an overwritten or failed write: see ``Sources.of``.
+        If no write qualifies, fall back to an overwritten or failed one, as ``Sources.of`` does.
         """
         if self._sources is None:
             self._sources = Sources(self._ops, self._model)
@@ -290,7 +291,7 @@ class _Facts:
         return self._failed.get(self.seen(op), [])
 
     def value_certainly_there(self, op: Op) -> Hashable | None:
-        """Return the value that ``op`` wrote, or else the one it saw; None if unanswered."""
+        """Return the value that ``op`` wrote, or else the one it saw; None unless ``op`` is ok."""
         if not isinstance(op.outcome, Ok):
             return None
         installed = self._model.installs(op.call, op.outcome)
@@ -302,9 +303,10 @@ class _Facts:
         return installed is not None and installed not in self._seen_first
 
     def sources_over(self, op: Op) -> Nanos:
-        """Return a cutoff: ``all_before(op, other)`` is false if ``other`` began before this time.
+        """Return when the last write that ``op`` may have read from completed, or 0 for no bound.
 
-        Callers use it to skip ops when they look for one that overwrote the value ``op`` saw.
+        Only an op that began later can prove that the value was overwritten, so callers skip
+        earlier ones. There is no bound if the value has a single origin: see ``all_before``.
         """
         sources = self._sources_in_time(op)
         if len(sources) + self.is_initial(op) == 1:
@@ -312,10 +314,11 @@ class _Facts:
         return max((each.completed for each in sources), default=Nanos(0))
 
     def all_before(self, op: Op, other: Op) -> bool:
-        """Return whether all writes of the value ``op`` saw took effect before ``other`` began.
+        """Return whether ``other`` began after every write that ``op`` may have read took effect.
 
-        That is certain if they had all completed by then, or if the value has only one source and
-        some op had already seen it. Writes that began after ``op`` ended do not count.
+        That is certain if those writes had all completed. It is also certain if the value has a
+        single origin (one write, or the initial state), and some op had already seen the value.
+        Writes that began after ``op`` ended do not count.
         """
         sources = self._sources_in_time(op)
         if all(precedes(each, other) for each in sources):

@@ -1,9 +1,9 @@
 """Find when a register certainly held a value: the zones of Gibbons & Korach (1997).
 
-A register holds a value that was installed once for one unbroken stretch of time.  That stretch
-begins no later than the earliest completion among the operations on the value, and ends no earlier
-than their latest invocation.  Values linked by compare-and-sets follow each other without anything
-in between, so they share one stretch.
+If a value was written only once, the register holds it for one unbroken stretch of time, its
+*zone*.  The zone begins no later than the earliest completion among the operations on the value,
+and ends no earlier than their latest invocation.  Values linked by compare-and-sets follow each
+other without anything in between, so they share one zone.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class Zone:
     """A stretch of time in which the register held ``values``, one after the other.
 
     Attributes:
-        values: The values, in the order of the evidence.
+        values: The values, ordered as the operations under examination mention them.
         first: The first op to complete among those that wrote or saw these values; None if they
             include the initial value, so that the stretch begins with the history.
         last: The last op to be invoked among those that wrote or saw these values.
@@ -49,7 +49,8 @@ def conflict(
 ) -> tuple[Zone, Zone] | None:
     """Return two zones of the evidence that would each have to precede the other, or None.
 
-    The first zone has a positive length: ``begun_by < not_ended_at``.
+    A ``Zone`` is the time for which the register must have held a value that was written only once.
+    The first zone of the pair has a positive length.
 
     Args:
         ops: All ops of the object, used to look up which values were installed only once.

@@ -1,4 +1,4 @@
-"""Run a near-linear algorithm, and define its input (``Rows``) and its proof (``Clash``).
+"""Run a near-linear linearizability check, and define its input and its proof of a violation.
 
 An algorithm sees intervals only: ``a`` precedes ``b`` if ``a`` ended strictly before ``b`` began.
 A history says more, since the operations of one process follow one another even where they *touch*:
@@ -34,8 +34,9 @@ class Clash(NotLinearizable):
     """A few operations that rule out every linearization.
 
     Attributes:
-        evidence: The rows, ascending, of a subset of the ops that has no linearization. It includes
-            every op that can have written a value seen in it, so the whole history has none either.
+        evidence: The row numbers, ascending, of a non-linearizable subset of the ops. The subset
+            includes every possible writer of the values seen in it, so it refutes the whole
+            history.
         core: The few rows of ``evidence`` that contradict each other, in the order in which
             ``hint`` mentions them.
         hint: The reason as a general sentence; explanations add the values and times.
@@ -105,11 +106,11 @@ class Rows:
         return int(self.starts[key]), int(self.starts[key + 1])
 
     def only(self, positions: Int64s, starts: Int64s) -> Rows:
-        """Return the rows at these positions, with ``starts`` as the new offsets of the keys."""
+        """Return the ops at ``positions``; ``starts`` says where each key begins in the result."""
         return replace(self._taken(positions), row=self.row[positions], starts=starts)
 
     def part(self, key: int) -> Rows:
-        """Return the rows of one key."""
+        """Return the operations on one key, given by its number."""
         low, high = self.span(key)
         return self.only(np.arange(low, high), np.array([0, high - low]))
 
@@ -147,11 +148,11 @@ _PER_ROW: Final = (
 )
 
 Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[Clash]]]
-"""A function that returns one answer per key; answers refer to rows by position in its ``Rows``."""
+"""A check that returns one answer per key. Answers name ops by their position in the input."""
 
 
 def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
-    """Run an algorithm on each key, and translate its answers to rows of ``columns``."""
+    """Run ``algorithm`` on each key; the answers name ops by their position in ``columns``."""
     from hearsay.checker.linearizability.near_linear.ties import spread, touching
 
     rows = Rows.of(columns)
@@ -165,7 +166,8 @@ def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
                 answers[key] = _mapped(answer, stricter.row)
             else:
                 answers[key] = Undecided(
-                    reason="the verdict depends on the order of operations that touch in time"
+                    reason="the verdict depends on the order of operations of which one begins at"
+                    " the very moment at which the other ends"
                 )
     return tuple(answers)
 

@@ -21,7 +21,7 @@ MODELS: Final = frozenset(
         *("owned-mutex", "reentrant-mutex", "fenced-mutex", "semaphore"),
     }
 )
-"""The models that have an algorithm, by their names in ``hearsay.checker.models.catalogue``."""
+"""The models with a near-linear algorithm, named as in ``hearsay.checker.models.catalogue``."""
 
 
 def dispatch(columns: Columns, model_name: str, initial: Scalar = None) -> Answer[Clash]:
@@ -33,7 +33,7 @@ def dispatch(columns: Columns, model_name: str, initial: Scalar = None) -> Answe
             ``Undecided``.
         initial: The initial state of the object, as the model's factory takes it.
     """
-    assert len(columns.keys) <= 1, "each key is an object of its own"
+    assert len(columns.keys) <= 1, "dispatch takes one key; use dispatch_all for several"
     return dispatch_all(columns, model_name, initial)[0]
 
 

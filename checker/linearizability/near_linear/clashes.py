@@ -2,8 +2,8 @@
 
 If only one write can have installed a value, the register holds that value during one stretch of
 time, whatever the rest of the history is like (Gibbons & Korach 1997). Three things are therefore
-impossible: to see a value that nothing installed, to see a value before its only write began, and
-to write another value within the stretch of the first.
+impossible: to see a value that nothing installed, to see a value before its only write began,
+and to write one value while the register must hold another.
 
 Example: write 1 in [0, 1], write 2 in [2, 3], write 2 again in [4, 5], read 1 in [6, 7]. The
 register must hold 1 from time 1 to time 6, but the first write of 2 lies within.
@@ -22,13 +22,17 @@ _READ, _WRITE, _CAS = range(3)
 
 _PHANTOM: Final = "nothing wrote the value that was seen"
 _EARLY: Final = "the value was seen before its only write began"
-_WITHIN: Final = "another value was written while this one must have been there"
+_WITHIN: Final = "another value was written while the register must have held this one"
 
 
 def clash(rows: Rows, key: int, first: int) -> Clash | None:
-    """Return one of the module's three kinds of violation on ``key``, or None if none is found.
+    """Return a violation on ``key`` that needs no search to prove, or None if none is found.
 
-    ``first`` is the index of the initial value in ``rows.values``, or negative. Cost: O(n log n).
+    It looks for a value that nobody wrote, a value seen before its only write began, and a write
+    during a time when the register must have held another value.
+
+    ``first`` is the index of the initial value in ``rows.values``, or negative if it is not among
+    them. Cost: O(n log n).
     """
     low, high = rows.span(key)
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
@@ -70,9 +74,9 @@ def _within(
 ) -> Clash | None:
     """Return a clash if a write ran entirely while the register must have held another value.
 
-    The arrays cover one key, whose first row is ``low``. ``maker`` maps each value that was written
-    only once to the index of that write. ``seers`` lists the ops that saw such values, in order of
-    completion.
+    The arrays describe the ops of one key, which begin at position ``low`` of the ``Rows``.
+    ``maker[v]`` is the index of the only write of value ``v``, or -1. ``seers`` has the indices of
+    the ops that saw a value with only one write, in order of completion.
     """
     answered = np.flatnonzero((kind == _WRITE) & (outcome == OK))
     seen, at = np.unique(sees[seers], return_index=True)

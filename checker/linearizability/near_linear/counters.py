@@ -38,13 +38,13 @@ _FINE, _FOREIGN, _FALLS, _AMOUNTS, _BELOW, _TWICE, _PASSED, _LATE, _SHORT, _LOST
 _REASONS: Final = {
     _FOREIGN: "the history has an operation that a counter of integers does not support",
     _FALLS: "an increment is negative",
-    _AMOUNTS: "some increments did not return the sum, and their amounts differ",
+    _AMOUNTS: "cannot order increments that returned no value and add different amounts",
 }
 _HINTS: Final = {
     _BELOW: "the sum is smaller than the initial one",
-    _TWICE: "both increments brought the counter to the same sum",
-    _PASSED: "the increment skipped a sum that was seen",
-    _LATE: "the second ended before the first began, although its sum is larger",
+    _TWICE: "these two increments both raised the counter to the same value",
+    _PASSED: "the increment jumped over a counter value that another operation saw",
+    _LATE: "the second operation ended before the first began, yet shows a larger counter value",
     _SHORT: "too few increments had begun by then to reach this sum",
     _LOST: "the sum lacks an increment that had ended before the call began",
 }
@@ -61,14 +61,18 @@ def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
     the sum must all be of one amount, unless the increments that do return it account for every
     step from one observed sum to the next.
 
-    Correctness: Sums only grow, so the operations that saw one are ordered by it, and that order
-    must not contradict real time (one pass). If no answered increment leads from one sum to the
-    next, there is a gap that takes a known number of the other increments. The gap after the last
-    sum takes any number. An increment does not fit into a gap if something after the gap ended
-    before the increment began, or if something before the gap began after the increment had ended.
-    So the gaps that it fits into are consecutive. They are filled in order, each with the
-    increments that ended first (earliest deadline first). This fails only if no assignment exists,
-    and it keeps the real-time order of the increments. An indeterminate increment may be left over.
+    Correctness: The counter only grows, so the operations that returned its value (the *sum*) are
+    ordered by that value. One pass checks that this order agrees with real time.
+
+    Between two neighboring sums there is a *gap*, unless an increment that returned its sum leads
+    from one to the other. Each gap needs a known number of the increments that returned no sum. The
+    gap after the last sum can hold any number of them.
+
+    An increment does not fit into a gap if something after the gap ended before the increment
+    began, or if something before the gap began after the increment had ended. So each increment
+    fits into a consecutive range of gaps. The gaps are filled in order, each with the increments
+    that ended first (earliest deadline first). This fails only if no assignment exists, and it
+    keeps the real-time order of the increments. An indeterminate increment may be left over.
 
     Cost: O(n log n).
     """
@@ -192,10 +196,13 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):  # type: ignore[no-untyped-def]
-    """Fill ``role`` with the class of each row in ``low:high``: ``_SEEN``, ``_TOLD`` and so on.
+    """Group the ops ``low:high`` by what they reveal about the counter, and fill ``role``.
 
-    Return a pair. The first part is ``_FINE`` or the code of a problem. The second is the amount
-    shared by the increments that returned no sum: 0 if there are none, -1 if their amounts differ.
+    For example, a read is ``_SEEN``, an increment that returned the new value is ``_TOLD``, and one
+    that returned nothing is ``_FREE``.
+
+    Return a pair. The first part is ``_FINE``, or the code of a problem. The second is the amount
+    that every ``_FREE`` increment adds: 0 if there are none, -1 if their amounts differ.
     """
     unit = 0
     for at in range(low, high):
@@ -230,10 +237,11 @@ def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):
 def _decide_key(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, amount, total, initial, unit, named, level
 ):
-    """Decide one key: return a result code, and fill ``level`` with ranks in a linearization.
+    """Decide whether one counter is linearizable; return ``_FINE`` or the code of a problem.
 
-    Take the distinct observed sums in ascending order. Operations that saw the p-th sum get level
-    ``2 p``, and the increments that lead from it to the next sum get ``2 p + 1``.
+    Also fill ``level``, by which the ops can be sorted into a linearization. Ops that saw the p-th
+    smallest counter value get ``2 * p``. The increments that lead from there to the next value get
+    ``2 * p + 1``.
     """
     seen = np.empty(2 * (high - low) + 1, dtype=np.int64)
     seen[0], many = initial, 1
@@ -298,10 +306,10 @@ def _in_time(sums, earliest, latest, invoked, completed, named):  # type: ignore
 def _fill(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, unit, sums, link, earliest, latest, named, level
 ):
-    """Assign the increments that returned no sum to the gaps between consecutive ``sums``.
+    """Explain each rise between two observed counter values by increments that returned nothing.
 
-    Record the assignment in ``level``. Return ``_FINE``, or an error code if no assignment was
-    found.
+    ``sums`` has the observed values, ascending. An increment that is placed after ``sums[p]`` gets
+    ``2 * p + 1`` in ``level``. Return ``_FINE``, or an error code if no placement was found.
     """
     gaps = sums.size
     # Each gap gets the last invocation among the operations before it, and the first completion

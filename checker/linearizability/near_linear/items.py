@@ -1,8 +1,8 @@
-"""Find out when each item certainly is in its container.
+"""Find out during which time each item must have been in its queue, stack or priority queue.
 
-Queues, stacks and priority queues share these kernels. They match the operation that put an item in
-with the one that took it out. So they need items that can be told apart. An array named ``items``
-has one column for each item and the rows ``PUT`` to ``TAKE_BY``.
+The algorithms for all three containers share these kernels. They match each item's *put* (enqueue)
+with its *take* (dequeue), so items must have distinct values. The result is an array named
+``items``, with one column per item; its six rows are described at ``PUT``.
 
 Example: 7 is put in during [0, 10] and taken during [4, 6]. The put took effect by time 6, since
 the take had ended by then, and 7 was taken no earlier than time 4. As 4 is earlier than 6,
@@ -31,10 +31,9 @@ PUT and TAKE hold the operations that put the item in and took it out (-1 for no
 PUT_BY hold the earliest and latest time at which the put can have taken effect; TAKE_FROM and
 TAKE_BY hold the same for the take.
 
-An item is taken after it was put in. So the latest moment of the put is no later than that of the
-take, and the earliest moment of the take is no earlier than that of the put. An item certainly is
-in the container between PUT_BY and TAKE_FROM, both excluded. TAKE_FROM is FOREVER if the item was
-never taken.
+An item is put in before it is taken, so PUT_BY is capped at TAKE_BY, and TAKE_FROM is at least
+PUT_FROM. The item must be in the container strictly between PUT_BY and TAKE_FROM. TAKE_FROM is
+FOREVER if the item was never taken.
 """
 
 FINE, PHANTOM, TAKEN_TWICE, EARLY, AMBIGUOUS, FOREIGN, ORDER, EMPTY, UNTAKEN, SEARCH = range(10)
@@ -42,12 +41,12 @@ FINE, PHANTOM, TAKEN_TWICE, EARLY, AMBIGUOUS, FOREIGN, ORDER, EMPTY, UNTAKEN, SE
 
 REASONS: Final = {
     AMBIGUOUS: "an item that was taken may have been put in more than once",
-    FOREIGN: "the history has an operation that such a container does not support",
+    FOREIGN: "the history has an operation other than enqueue and dequeue",
     SEARCH: "the verdict depends on which items the indeterminate dequeues took",
 }
 HINTS: Final = {
-    PHANTOM: "nobody put in the item that was taken",
-    TAKEN_TWICE: "an item that was put in once was taken twice",
+    PHANTOM: "the item that was taken had never been added",
+    TAKEN_TWICE: "an item was added only once, but taken twice",
     EARLY: "the item was taken before it was put in",
 }
 
@@ -162,7 +161,7 @@ def gap_from(time, bounds, count):  # type: ignore[no-untyped-def]
 
 @jit
 def empties_fit(items, many, empties, empty, invoked, completed, named):  # type: ignore[no-untyped-def]
-    """Return whether the container may have been empty during each take that found nothing."""
+    """Return whether the container can have been empty during each dequeue that found nothing."""
     bounds = np.empty((2, many), dtype=np.int64)
     count = stretches(items, many, bounds)
     for at in range(empty):
@@ -174,7 +173,11 @@ def empties_fit(items, many, empties, empty, invoked, completed, named):  # type
 
 
 def pair_part(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Run ``pair`` on one key; return ``items``, the empty takes and the indeterminate takes."""
+    """Match the enqueues of one key with the dequeues that returned their items.
+
+    Return the ``items`` array (one column per item, see ``PUT``), the dequeues that found nothing,
+    and the indeterminate dequeues. Ops are given as indices into ``rows``.
+    """
     low, high = rows.span(key)
     by_value = np.full((2, len(rows.values) + 1), -1, dtype=np.int64)
     items = np.empty((6, high - low), dtype=np.int64)
@@ -198,9 +201,9 @@ def answer_of(
 
     Args:
         code: The code that the kernel returned.
-        core: The rows that contradict each other, padded with -1.
-        hints: The ``Clash.hint`` for each violation code that is specific to this type of
-            container.
+        core: The indices of the ops that contradict each other, padded with -1.
+        hints: The message for each violation code that only the caller's algorithm (queue, stack or
+            priority queue) can find.
         violation: A callback that builds the ``Clash`` from a code in ``hints`` and its rows.
         witness: A callback that computes the linearization, used if the code is ``FINE``.
     """
@@ -216,20 +219,23 @@ def answer_of(
 
 
 def moments_without(rows: Rows, items: Int64s, empties: list[int]) -> Int64s:
-    """Return for each take in ``empties`` the earliest time at which it can have found nothing."""
+    """Return the earliest time at which each dequeue in ``empties`` can have found nothing."""
     bounds = np.empty((2, items.shape[1]), dtype=np.int64)
     count = stretches(items, items.shape[1], bounds)
     return np.array([gap_from(int(rows.invoked[at]), bounds, count) for at in empties], np.int64)
 
 
 def ops_there(rows: Rows, items: Int64s, empty: int) -> set[int]:
-    """Return puts and takes that prove the container held an item throughout the op ``empty``."""
+    """Return the ops that prove that the container held an item throughout one dequeue.
+
+    ``empty`` is the index of that dequeue, which found nothing.
+    """
     begin, end = int(rows.invoked[empty]), int(rows.completed[empty])
     return set(ops_of(items, covering(items, begin, end)))
 
 
 def covering(items: Int64s, begin: int, end: int) -> list[int]:
-    """Choose a few items that together keep the container non-empty throughout ``begin..end``.
+    """Choose a few items so that at each time in ``begin..end``, one must be in the container.
 
     Raises:
         ValueError: The items leave a gap.
@@ -244,7 +250,7 @@ def covering(items: Int64s, begin: int, end: int) -> list[int]:
                 best = int(order[at])
             at += 1
         if best < 0 or ends[best] <= time:
-            raise ValueError(f"the container may be empty at {time}")
+            raise ValueError(f"expected an item in the container at time {time}, but found none")
         chosen.append(best)
         time = int(ends[best])
     return chosen

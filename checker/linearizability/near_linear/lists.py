@@ -41,14 +41,14 @@ _APPEND, _READ = range(2)
 
 _FINE, _AMBIGUOUS, _FOREIGN, _PHANTOM, _APART, _LATE, _LOST = range(7)
 _REASONS: Final = {
-    _AMBIGUOUS: "an element that was read may have been appended more than once",
+    _AMBIGUOUS: "cannot tell which append a read saw: several calls appended the same element",
     _FOREIGN: "the history has an operation that a list does not support",
 }
 _HINTS: Final = {
     _PHANTOM: "an element was read more often than it was appended",
     _APART: "neither of the two lists begins with the other",
-    _LATE: "the second ended before the first began, although it comes later in the list",
-    _LOST: "the read lacks an element that was appended before it began",
+    _LATE: "the second operation ended before the first began, but the list implies the opposite",
+    _LOST: "the read lacks an element whose append had ended before the read began",
 }
 
 
@@ -130,7 +130,7 @@ class Numbers:
 
 
 def is_plain(kinds: set[type]) -> bool:
-    """Return whether ``==`` is safe for these types: at most one of bool, int and float occurs."""
+    """Return whether ``==`` cannot confuse values of these types, as it does 1, 1.0 and True."""
     return len(kinds & {bool, int, float}) <= 1
 
 
@@ -143,7 +143,11 @@ def same_prefixes(longest: tuple[Scalar, ...], lists: Sequence[tuple[Scalar, ...
 
 
 def decide_placed(rows: Rows, place: Int64s) -> list[Answer[Clash]]:
-    """Decide each key as ``decide_keys`` does, given what ``places`` returns."""
+    """Decide for each key whether its list is linearizable, from precomputed list positions.
+
+    ``place`` comes from ``places``. It has the index of each appended element in the longest list
+    that was read, and the length of each read.
+    """
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 2), -1, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -165,8 +169,8 @@ def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
     """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
 
-    If ``core`` has appends whose elements were seen, the evidence also gets a read that shows those
-    elements. It further gets the append of every element that a read in the evidence returned.
+    Two kinds of ops are added to make ``Clash.evidence`` complete: a read that shows the elements
+    appended in ``core``, if any were seen; and the appends of all elements in the included reads.
     """
     named = [at for at in core if at >= 0]
     low, high = rows.span(key)

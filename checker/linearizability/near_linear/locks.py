@@ -1,8 +1,8 @@
 """Decide whether a lock or semaphore is linearizable, if each owner makes one call at a time.
 
-Grant each acquisition as late as possible, when it ended, and let each release free its permits as
-early as possible, when it began. That leaves the fewest permits held at any moment. If even these
-are too many, nothing explains the history.
+Let each acquire call take effect as late as possible, at its completion, and each release as early
+as possible, at its invocation. That leaves the fewest permits held at any moment. If even these are
+too many, nothing explains the history.
 
 Example: a acquires a mutex in [0, 5] and releases it in [8, 10], and b acquires it in [3, 9]. So a
 holds it from time 5 to time 8, and b from time 9 on. Had b acquired it in [3, 7], both would have
@@ -33,15 +33,15 @@ _ACQUIRE, _RELEASE = range(2)
 
 _FINE, _FOREIGN, _OVERLAP, _UNSURE, _UNHELD, _FULL, _TOKENS, _TIED = range(8)
 _REASONS: Final = {
-    _FOREIGN: "the history has an operation that such a lock does not support",
+    _FOREIGN: "the history has an operation that this lock model does not support",
     _OVERLAP: "an owner had two calls in flight at the same time",
-    _UNSURE: "an owner made another call after an indeterminate one",
-    _TIED: "several tokens were given at the same moment",
+    _UNSURE: "cannot order an owner's calls: it called again after an indeterminate call",
+    _TIED: "cannot order fencing tokens whose acquisitions completed at the same moment",
 }
 _HINTS: Final = {
     _UNHELD: "this owner did not hold the lock",
     _FULL: "other owners held the lock during the whole call",
-    _TOKENS: "the token is not larger than those given before",
+    _TOKENS: "the fencing token is not larger than one that the lock gave out earlier",
 }
 
 
@@ -62,12 +62,13 @@ def decide_keys(rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1) -> list
     The algorithm covers histories in which each owner made one call at a time, and none after an
     indeterminate call. A mutex that only its owner may release is a semaphore with one permit.
 
-    Correctness: An owner's permits depend on its own calls alone, whose order is known. Late
-    grants and early releases keep that order and leave the fewest permits held at every moment, so
-    either this fits or nothing does. For the same reason, assume that an indeterminate acquisition
-    never happened and that an indeterminate release happened immediately. Fenced tokens must also
-    grow in the order of the grants. That order is the only one possible, since an owner must have
-    released the lock before another one gets it.
+    Correctness: An owner's permits depend on its own calls alone, whose order is known. Place each
+    acquisition at its completion and each release at its invocation. This placement keeps every
+    owner's order and leaves the fewest permits held at every moment, so if it fails, all others
+    fail too. For the same reason, assume that an indeterminate acquisition never happened and that
+    an indeterminate release happened immediately. Fencing tokens must also grow in the order of the
+    acquisitions. That order is the only one possible, since an owner must have released the lock
+    before another one gets it.
 
     Cost: O(n log n).
     """
@@ -118,7 +119,7 @@ def _answer(rows: Rows, key: int, moment: Int64s, code: int, core: list[int]) ->
 
 
 def _violation(rows: Rows, key: int, moment: Int64s, code: int, at: int) -> Clash:
-    """Return a ``Clash`` for the violation ``code`` that was detected at row ``at``.
+    """Build the proof of a violation found at the op with index ``at``; ``code`` says which kind.
 
     The evidence has the relevant calls (see ``_session``) of each lock owner involved.
     """
@@ -205,9 +206,11 @@ def _owners(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, process, owner, wanted, lock,
     latest, held, named, moment, change,
 ):  # fmt: skip
-    """Compute when each call takes effect (``moment``) and the permits it adds (``change``).
+    """Go through each owner's calls, and choose the time at which each takes effect (``moment``).
 
-    Return ``_FINE``, ``_UNHELD`` for a release of permits not held, or a code in ``_REASONS``.
+    ``change`` receives each call's effect on the number of permits held; a mutex has one permit.
+    Return ``_FINE``, ``_UNHELD`` if an owner released what it did not hold, or another code if this
+    algorithm cannot judge the history.
     """
     for at in range(low, high):
         moment[at] = _NEVER
@@ -247,7 +250,11 @@ def _owners(  # type: ignore[no-untyped-def]
 
 @jit
 def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
-    """Check that at most ``permits`` are held at once and fencing tokens grow; return a code."""
+    """Check that at most ``permits`` are held at once, and that fencing tokens grow.
+
+    ``moment`` and ``change`` come from ``_owners``. Return ``_FINE``, ``_FULL`` (too many held),
+    ``_TOKENS`` (a token did not grow), or another code if the tokens cannot be judged.
+    """
     order = np.empty(high - low, dtype=np.int64)
     many = 0
     # The sort is stable, so releases come first among what happens at one moment.

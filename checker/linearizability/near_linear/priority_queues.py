@@ -1,11 +1,12 @@
 """Decide whether a priority queue is linearizable, if its items can be told apart.
 
-Such a queue hands out its smallest item. So each take needs a moment at which no smaller item has
-to be there. Items are processed in ascending order, and each is taken as early as possible.
+Such a queue hands out its smallest item. So each dequeue needs a moment at which no smaller item
+has to be in the queue. Items are processed in ascending order, and each is taken as early as
+possible.
 
-Example: 1 is put in during [0, 1] and 2 during [2, 3]; 2 is taken in [4, 9] and 1 in [6, 7]. 1 has
-to be there until time 6, so 2 is taken at 6. Had its take ended at time 5, there would be no such
-moment.
+Example: item 1 is enqueued during [0, 1] and item 2 during [2, 3]. Item 2 is dequeued during [4, 9]
+and item 1 during [6, 7]. Item 1 is in the queue until time 6 at least, so item 2 leaves at time 6.
+If the dequeue of item 2 had ended at time 5, the history would not be linearizable.
 
 Source of the O(n log n) bound: Lee & Mathur, "Efficient decrease-and-conquer linearizability
 monitoring" (OOPSLA 2025). The criterion is derived in ``decide_keys``.
@@ -57,21 +58,21 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its priority queue are linearizable.
 
     Items must be all integers or all text, and each item that came out must have gone in only once.
-    There may be takes that found nothing and indeterminate puts, but indeterminate takes are
-    assumed to have taken nothing. If no linearization fits that assumption, the key is undecided.
+    There may be dequeues that found nothing and indeterminate enqueues, but indeterminate dequeues
+    are assumed to have taken nothing. If no linearization fits that assumption, the key is
+    undecided.
 
-    Correctness: Go through the items, the smallest first. Each has to be there at least strictly
-    between the latest moment of its put and the earliest moment of its take. Taking it needs a
-    moment at which no smaller item has to be there. The first such moment is as good as any: until
-    then some smaller item had to be there anyway, and whatever is blocked by this item would have
-    been blocked by the smaller one. Larger items block nothing. Takes that found nothing need a
-    moment at which no item has to be there.
+    Correctness: An item must be in the queue after the latest possible time of its enqueue and
+    before the earliest possible time of its dequeue. During that interval no larger item can be
+    dequeued. Go through the items, smallest first, and dequeue each at the first moment outside the
+    intervals of all smaller items. This wait costs larger items nothing, since they have to wait
+    for the same smaller items. A dequeue that found nothing needs a moment outside all intervals.
 
     Cost: O(n log n), since blocked moments are skipped with a union-find structure (``last_of``).
     """
     rank = _ranks(rows)
     if rank is None:
-        return [Undecided(reason="the items have no order among them")] * rows.keys
+        return [Undecided(reason="the items are neither all integers nor all strings")] * rows.keys
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
     _decide(
@@ -171,13 +172,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
-    """Fill ``moments`` with the earliest time at which each item can be taken.
+    """Fill ``moments`` with the earliest time at which each item can be dequeued.
 
-    Return the first item that cannot be taken, because a smaller item is in the queue during its
-    whole take, or -1 if there is none.
-
-    ``order`` lists the items, smallest first. Only the times in the rows PUT_BY and TAKE_FROM need
-    to be considered.
+    ``order`` lists the items, smallest first. Return the first item that cannot be dequeued,
+    because a smaller item is in the queue during the whole call. Return -1 if there is none.
     """
     times = distinct(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
     # From each moment ``last_of`` leads to the next one at which no item so far has to be there.

@@ -1,8 +1,8 @@
-"""Decide whether a queue is linearizable, either a first-in-first-out one or one without order.
+"""Decide whether a FIFO queue or an unordered queue is linearizable.
 
 Items must be told apart by their values. A FIFO queue has a linearization unless one item went in
-before another and came out after it, or a take found nothing while some item had to be there. In a
-queue without order, only the latter is a violation.
+before another and came out after it, or a dequeue found nothing while some item had to be in the
+queue. In an unordered queue, only the latter is a violation.
 
 Example: 1 is put in during [0, 1] and 2 during [2, 3]; 2 is taken in [4, 5] and 1 in [6, 7]. Only
 a queue without order does that.
@@ -48,7 +48,7 @@ from hearsay.histories.columns import Int64s
 
 _HINTS: Final = {
     ORDER: "one item went in before the other, but came out after it",
-    UNTAKEN: "the second item went in later, but was taken while the first stayed",
+    UNTAKEN: "the second item went in later, but was taken while the first stayed in the queue",
     EMPTY: "the queue was found empty, but held an item during the whole call",
 }
 
@@ -56,19 +56,22 @@ _HINTS: Final = {
 def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its FIFO queue are linearizable.
 
-    The algorithm covers histories in which each item that came out went in once. There may be
-    takes that found nothing and indeterminate puts. There may also be indeterminate takes, but
-    together with takes that found nothing they may leave the key undecided.
+    The algorithm covers histories in which each item that came out went in once. Enqueues and
+    dequeues may be indeterminate, and dequeues may find nothing. A key that has both indeterminate
+    dequeues and dequeues that found nothing may be left undecided.
 
-    Correctness: A queue orders items in the same way by their puts and by their takes, so one item
-    precedes another if its put or its take does. Each of these two relations is an interval order:
-    given a < b and c < d, also a < d or c < b. That shortens any cycle to one of two items, so an
-    order exists unless some item went in before another and came out after it. Takes that found
-    nothing need a moment at which no item has to be there. Such a moment divides the items into
-    those that are gone and those to come, and no precedence runs backward over it. If an item was
-    never seen to leave, but one behind it was, an indeterminate take must have taken it. That take
-    must have been invoked before the first take of a later item ended. The items with the earliest
-    such deadlines get the earliest of these takes.
+    Correctness: Items leave in the order in which they entered. So item a precedes item b if real
+    time orders their enqueues or their dequeues that way. Each of these two relations is an
+    interval order: given a < b and c < d, also a < d or c < b. So every cycle can be shortened to
+    length two, and an order exists unless some item went in before another and came out after it.
+
+    A dequeue that found nothing needs a moment at which no item has to be in the queue. Such a
+    moment divides the items into those that are gone and those to come, and none of the latter
+    precedes one of the former.
+
+    If an item was never seen to leave, but an item behind it was, an indeterminate dequeue must
+    have removed it. That dequeue has a deadline: it must have begun before any later item's dequeue
+    ended. The earliest indeterminate dequeues go to the items with the earliest deadlines.
 
     Cost: O(n log n).
     """
@@ -78,8 +81,8 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 def decide_unordered_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its unordered queue are linearizable.
 
-    Correctness: Without order, items do not block each other. Only takes that found nothing need a
-    moment at which no item has to be there.
+    Correctness: Without order, items do not block each other. The only constraint is that a dequeue
+    that found nothing needs a moment at which no item has to be in the queue.
 
     Cost: O(n log n).
     """
@@ -121,12 +124,13 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
 
 
 def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], list[int]]:
-    """Find the items that must have left the queue although no answered take returned them.
+    """Find the items that must have left the queue although no answered dequeue returned them.
 
-    ``found_nothing``, shape (2, m), has the invocations and completions of takes that found
-    nothing. Return three lists, sorted by deadline: the items, the deadline by which each must have
-    left, and the reason for that deadline: an item behind it that was taken, or -1 for a take that
-    found nothing.
+    ``found_nothing``, shape (2, m), has the start and end times of dequeues that found nothing.
+
+    Return three parallel lists, sorted by deadline. The first has the items, and the second the
+    deadline by which each must have left. The third has the cause of each deadline: a later item
+    that was dequeued, or -1 for a dequeue that found nothing.
     """
     gone = np.flatnonzero(items[TAKE] >= 0)
     shows = np.concatenate((gone, np.full(found_nothing.shape[1], -1)))
@@ -150,10 +154,10 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
 
 
 def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Assign the indeterminate takes, as a guess, to the items that had to leave soonest.
+    """Assume that the indeterminate dequeues removed the items that had to leave soonest.
 
-    Return the ``items`` array with these takes filled in, the rows of the takes that found nothing,
-    and the rows of the indeterminate takes that are left over.
+    Return the same three results as ``pair_part``. The guessed dequeues are entered in the first
+    (the array of items), and omitted from the third (the indeterminate dequeues).
     """
     items, empties, unsure = pair_part(rows, key)
     found_nothing = np.stack((rows.invoked[empties], rows.completed[empties]))
@@ -165,7 +169,7 @@ def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
 
 
 def _is_explained(rows: Rows, key: int) -> bool:
-    """Return whether the guess of ``_supposed`` about indeterminate takes explains all answers.
+    """Return whether all answers fit if indeterminate dequeues did what ``_supposed`` guesses.
 
     False does not prove a violation, since another guess may explain them.
     """
@@ -256,10 +260,10 @@ def _overtaken(items, many, named):  # type: ignore[no-untyped-def]
 
 @jit
 def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[no-untyped-def]
-    """Check that indeterminate takes can account for all items that were skipped.
+    """Check that indeterminate dequeues can account for all items that vanished from the queue.
 
-    An item was skipped if no answered take returned it, but an item behind it was taken. Return a
-    pair: ``FINE`` or ``UNTAKEN``, and the number of skipped items.
+    An item vanished if no answered dequeue returned it, although an item behind it came out. Return
+    a pair: ``FINE`` or the violation ``UNTAKEN``, and the number of vanished items.
     """
     # ``earliest[i]`` is the item whose take ended first, among the items from i on.
     earliest = np.empty(many + 1, dtype=np.int64)
@@ -299,10 +303,10 @@ def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[n
 
 @jit
 def _line_up(items):  # type: ignore[no-untyped-def]
-    """Return the items in a FIFO order that agrees with the timing of both puts and takes.
+    """Return the items in a FIFO order that agrees with the times of all enqueues and dequeues.
 
-    An item may be next when no other remaining item must go in or come out before it. Once true,
-    this stays true, since items are only removed.
+    This is a topological sort. An item is ready once all items that certainly went in or came out
+    before it have been placed.
     """
     many = items.shape[1]
     done = np.zeros(many, dtype=np.bool_)
@@ -338,10 +342,11 @@ def _line_up(items):  # type: ignore[no-untyped-def]
 
 @jit
 def _settle(order, segment, moments, items, puts, takes):  # type: ignore[no-untyped-def]
-    """Fill ``puts`` and ``takes`` with the earliest times that keep the items in ``order``.
+    """Give each item the earliest enqueue time (``puts``) and dequeue time (``takes``) possible.
 
-    ``moments`` has the sorted times at which the queue must be empty. ``segment[item]`` says how
-    many of these times come before the item's put.
+    Items must enter and leave in the sequence given by ``order``. ``moments`` has the sorted times
+    at which the queue must be empty. ``segment[item]`` says how many of these times come before the
+    item's put.
     """
     put, take = START, START
     for at in range(order.size):

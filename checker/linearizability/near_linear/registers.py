@@ -40,15 +40,15 @@ _READ, _WRITE, _CAS = range(3)
 _FINE, _PHANTOM, _CLAIMS, _CYCLE, _INSIDE, _ZONES, _TWICE, _FOREIGN, _SILENT = range(9)
 
 _REASONS: Final = {
-    _TWICE: "a value that was seen may have been written more than once",
+    _TWICE: "cannot tell which write an operation saw: its value has several possible sources",
     _FOREIGN: "the history has an operation that a register does not support",
-    _SILENT: "an answer does not reveal the value found",
+    _SILENT: "a read or compare-and-set did not return the register's value",
 }
 _HINTS: Final = {
     _PHANTOM: "nothing wrote the value that was seen",
-    _CLAIMS: "both replaced the same value, which was there only once",
-    _CYCLE: "these changes form a cycle: each needs the value that another one wrote",
-    _INSIDE: "the second ended before the first began, although its value came later",
+    _CLAIMS: "both compare-and-sets replaced the same value, which was written only once",
+    _CYCLE: "these compare-and-sets form a cycle: each needs the value that another one wrote",
+    _INSIDE: "the second operation ended before the first began, but the values imply the opposite",
     _ZONES: "each of the two values would have to come before the other",
 }
 
@@ -66,11 +66,11 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     their order within it is known, except among reads of one value. That order must not contradict
     real time, which one pass checks by keeping the latest invocation so far.
 
-    Let a block have the first completion f and the last invocation s. It must precede another one,
-    with f' and s', if f < s'. Take a shortest cycle of that relation, and in it the block with the
-    least f. Every other block has a predecessor in the cycle, whose f is no less, so the chosen
-    block must precede them all, even its own predecessor. Hence the only obstacle is a pair of
-    blocks with f < s' and f' < s.
+    It remains to order the blocks. Let f(A) be the earliest completion and s(A) the latest
+    invocation within block A. Then A must precede B if f(A) < s(B). Suppose that this relation has
+    a cycle, and let A be the block with the least f in it. Any other block B in the cycle has a
+    predecessor P, so f(A) <= f(P) < s(B). Thus A must precede all of them, even its own
+    predecessor. So it is enough to look for two blocks that must each precede the other.
 
     If nobody saw what an indeterminate operation installed, it can be left out. Otherwise it did
     happen, and so did whatever installed the value that it found.
@@ -96,8 +96,8 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 def _is_ambiguous(rows: Rows, kind: Int64s, first: int) -> bool:
     """Return whether a value that was seen may have been installed twice (the code ``_TWICE``).
 
-    This shortcut avoids compiling the kernel only to get that code. Return False if the history has
-    an unsupported operation or answer, which the kernel reports with another code.
+    The kernel would find this too, but the shortcut saves compiling it. Return False if the history
+    has an unsupported operation or answer, so that the kernel reports that instead.
     """
     seeing = (rows.outcome == OK) & (kind != _WRITE)
     if (kind < 0).any() or (rows.result[seeing] < 0).any():
@@ -124,8 +124,9 @@ def _answer(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Ans
 def _violation(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Clash:
     """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
 
-    The evidence also includes the writes of all values that its ops saw. For each indeterminate
-    write in it, it includes an op that saw the written value, as proof that the write happened.
+    Two kinds of ops are added to make ``Clash.evidence`` complete: the write of each value that an
+    included op saw; and for each included indeterminate write, an op that saw its value and so
+    proves that it happened.
     """
     low, high = rows.span(key)
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
@@ -209,10 +210,11 @@ def _forget(low, high, argument, expected, result, scratch):  # type: ignore[no-
 def _index(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, completed, argument, expected, result, first, scratch, named
 ):
-    """Note for each value which operations installed, replaced and saw it, in ``scratch``.
+    """Fill ``scratch`` with the operations that wrote, replaced and saw each value.
 
     Return ``_FINE`` if each value that was seen was installed exactly once, and replaced by at most
-    one compare-and-set. Otherwise return another code, with any offending rows in ``named``.
+    one compare-and-set. Otherwise return another code, and put the indices of any offending ops
+    into ``named``.
     """
     seen, maker, makers = scratch[_SEEN], scratch[_MAKER], scratch[_MAKERS]
     claim, earliest, latest = scratch[_CLAIM], scratch[_EARLIEST], scratch[_LATEST]
@@ -280,17 +282,16 @@ def _walk(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, expected, first,
     scratch, zones, named,
 ):  # fmt: skip
-    """Compute the zone of each chain; return ``_FINE`` unless a chain is impossible by itself.
+    """Check each chain of ops against real time; return ``_FINE`` or the code of a violation.
 
-    A chain is a write (or the initial value), the compare-and-sets that build on it, and the reads
-    of their values. ``zones`` has one column per op.
+    A *chain* is a write (or the initial value), the compare-and-sets that build on it, and the
+    reads of their values. Its *zone* is the time between its first completion and its last
+    invocation. The results go into ``zones``:
 
-    The column of a chain's last-invoked op describes the chain: ``zones[0]`` is its first op to
-    complete, ``zones[1]`` that completion time, and ``zones[2]`` its write. For the chain of the
-    initial value these are -1, START and -1. In all other columns, ``zones[0]`` is -2.
-
-    In the column of an op that wrote a value, ``zones[3]`` is the write that starts its chain, and
-    ``zones[4]`` is the op's position in the chain.
+    - If op i is the last of its chain to be invoked, ``zones[0:3, i]`` is the chain's first op to
+      complete, the time of that completion, and the chain's write. The chain of the initial value
+      has -1, ``START`` (before all times) and -1. For all other ops, ``zones[0, i]`` is -2.
+    - If op i wrote a value, ``zones[3:5, i]`` is its chain's write and its position in the chain.
     """
     seen, claim = scratch[_SEEN], scratch[_CLAIM]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]
@@ -348,10 +349,12 @@ def _walk(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _compare(low, high, invoked, zones, named):  # type: ignore[no-untyped-def]
-    """Return ``_ZONES`` if some zone must come both before and after another, else ``_FINE``.
+    """Return ``_ZONES`` if two chains of ops (see ``_walk``) must each precede the other.
 
-    Forward zones must not overlap, so each is compared with the one that ends before it. A backward
-    zone is compared with the first forward zone that ends after it, as no other can contain it.
+    Otherwise return ``_FINE``. If a chain's first completion precedes its last invocation, the
+    chain occupies the register for all the time between: a *forward zone*. Any other chain needs
+    just one moment between these two times: a *backward zone*. Forward zones must not overlap, and
+    no backward zone may lie inside a forward zone.
     """
     ends = np.empty(high - low, dtype=np.int64)
     forward = 0
@@ -392,12 +395,16 @@ def _place(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, expected, result, values, first,
     point,
 ):  # fmt: skip
-    """Fill ``point`` with a four-part sort key for each row; sorting by it gives a linearization.
+    """Fill ``point`` with a four-part sort key for each op; sorting by it gives a linearization.
 
-    The parts are: the time at which the row's chain (see ``_walk``) is placed, 1 if the chain has a
-    forward zone, the chain's number, and the row's rank in the chain (-1 if the row is left out). A
-    forward zone is placed at its beginning. A backward zone is placed at its last invocation, or,
-    if a forward zone contains that moment, at the end of that forward zone.
+    Each chain (a write and the ops that depend on its value) stays together. The key is:
+
+    1. The chain's time. If one of its ops completed before another began (a *forward* chain), this
+       is its first completion. Otherwise it is the chain's last invocation, postponed to the end of
+       any forward chain that occupies the register at that moment.
+    2. 1 for a forward chain, else 0.
+    3. The chain's number.
+    4. The op's rank within the chain, or -1 if the op is left out of the linearization.
     """
     scratch = np.full((6, values + 3), -1, dtype=np.int64)
     zones = np.empty((5, kind.size), dtype=np.int64)

@@ -1,12 +1,11 @@
 """Decide whether a set is linearizable, if no element that was seen was added twice.
 
-There are two kinds of histories. If nothing was removed, the set only grows: each set that was
-read contains those before, and additions belong between them. If no set was read whole, each
-element is an object of its own.
+Two kinds of histories are covered. If nothing was removed, the set only grows. The reads can then
+be ordered by size, and each element was added between the last read that lacks it and the first
+that has it. If no op reads the whole set, each element is judged as an object of its own.
 
-Example of the first kind: 1 is added in [0, 1] and 2 in [2, 5]; reads return {2} in [3, 4] and {1,
-2} in [6, 7]. So 1 was added after the first read, although its addition had ended before that read
-began.
+Example of a violation: "a" is added during the time [0, 1] and "b" during [2, 5]. A read during [3,
+4] returns {"b"}. It lacks "a", although that addition had ended before the read began.
 """
 
 from __future__ import annotations
@@ -32,11 +31,11 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
 UNSEEN: Final = -1
+"""The result of ``places`` for an op without a position, such as an add that no read shows."""
 ODD: Final = -2
-"""Markers in the result of ``places``.
+"""The result of ``places`` for a read that a growing set cannot have answered.
 
-UNSEEN marks an addition that no read shows. ODD marks a read that is malformed, or that lacks an
-element of a smaller or equally large set that was read.
+Either the answer is malformed, or it does not contain the next smaller set that was read.
 """
 
 _CALLS: Final = ("add", "read", "remove", "contains")
@@ -46,14 +45,14 @@ _FINE, _AMBIGUOUS, _FOREIGN, _MIXED, _PHANTOM, _TWICE, _REPEATED, _APART, _LATE,
 _REASONS: Final = {
     _AMBIGUOUS: "an element that was seen may have been added more than once",
     _FOREIGN: "the history has an operation or an answer that a set does not support",
-    _MIXED: "elements were removed, and the whole set was read",
+    _MIXED: "this algorithm cannot handle removals together with reads of the whole set",
 }
 _HINTS: Final = {
     _PHANTOM: "nobody added the element that was seen",
     _TWICE: "an element that was added once was removed twice",
     _REPEATED: "the answer has an element twice, or is not a set",
     _APART: "neither of the two sets contains the other",
-    _LATE: "the second ended before the first began, although it must come later",
+    _LATE: "the second operation ended before the first began, but the answers imply the opposite",
     _ABSENT: "an element was not found, but was there during the whole call",
 }
 
@@ -64,11 +63,11 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     The algorithm covers histories in which each element that was seen was added once. Besides
     additions and membership queries, there may be removals or reads of the whole set, not both.
 
-    Correctness: Without removals a set only grows, so the sets that were read form a chain. That
-    orders reads and additions, except for the additions between two reads. An operation that found
-    an element comes after its addition, one that did not find it comes before. Such precedences
-    can be met if and only if no operation ended before its earliest possible moment, which is the
-    latest invocation among those that must not come after it.
+    Correctness: Without removals a set only grows, so the reads are ordered by size. Each addition
+    falls between the last read without its element and the first read with it. A query that found
+    an element follows the addition, and one that missed it precedes the addition. All these
+    constraints can be met unless some operation ended before one of its direct or indirect
+    predecessors began.
 
     If there are removals but no reads of the whole set, each element is a set of its own (Horn &
     Kroening, FORTE 2015). Consider the operations that added, found or removed it. The element must
@@ -83,12 +82,16 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def places(rows: Rows) -> tuple[Int64s, Int64s]:
-    """Sort the distinct sets read from each key by size, and locate each row in that order.
+    """Sort the distinct sets read from each key by size, and locate each op in that order.
 
-    Return ``place`` and ``fresh``, both of shape (n,). For a read, ``place`` is the position of its
-    set, from 0, or ``ODD`` if the set does not contain the previous one or has a duplicate. For an
-    addition, it is the position of the first set with its element. Otherwise it is ``UNSEEN``.
-    ``fresh`` says for each read how many of its elements the previous set lacks.
+    Return two arrays with one entry per op. The first, ``place``, has:
+
+    - for an answered read, the position of its set, from 0; but ``ODD`` if that set has a duplicate
+      or does not contain the next smaller set;
+    - for an addition that some read shows, the position of the first set with its element;
+    - for every other op, ``UNSEEN``.
+
+    The second, ``fresh``, says for each read how many of its elements the next smaller set lacks.
     """
     place, fresh = np.full((2, rows.row.size), UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -117,8 +120,8 @@ def places(rows: Rows) -> tuple[Int64s, Int64s]:
 def _chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
     """Sort the sets in ``answers`` into a chain in which each set contains the previous one.
 
-    Return each answer's position in the chain (``ODD`` if it does not fit), and for each position
-    the elements that are new there.
+    Return each answer's position in the chain (the marker ``ODD`` if it fits nowhere), and for each
+    position the elements that are new there.
     """
     position = np.full(len(answers), ODD, dtype=np.int64)
     news: list[list[Scalar]] = []
@@ -151,7 +154,11 @@ def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
 
 
 def decide_placed(rows: Rows, place: Int64s, fresh: Int64s) -> list[Answer[Clash]]:
-    """Decide each key as ``decide_keys`` does, given what ``places`` returns."""
+    """Decide for each key whether its set is linearizable, from a precomputed order of the reads.
+
+    Both arrays come from ``places``. ``place`` has each op's position among the sets that were
+    read, sorted by size. ``fresh`` has the number of new elements in each read.
+    """
     kind, truth = rows.kinds(*_CALLS), _truths(rows)
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 4), -1, dtype=np.int64)
@@ -276,10 +283,10 @@ def _grown(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, place, fresh,
     by_value, named, moment, step,
 ):  # fmt: skip
-    """Judge a set that only grows and was read whole; return ``_FINE`` or an error code.
+    """Judge a set with reads of all elements and no removals; return ``_FINE`` or an error code.
 
-    Fill ``moment`` with the earliest time at which each operation can take effect, and ``step``
-    with its rank among the operations at that time, or -1 if it did not happen.
+    Fill ``moment`` with the earliest time at which each operation can take effect. ``step``
+    receives its rank among the operations at that time, or -1 if the linearization omits it.
     """
     level = np.empty(high - low, dtype=np.int64)
     code, sets = _sort_out(
@@ -327,12 +334,16 @@ def _sort_out(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, argument, truth, place, fresh,
     by_value, level, named, moment, step,
 ):  # fmt: skip
-    """Record which ops added, found and missed each element (``by_value``), and fill ``level``.
+    """Give each op on a growing set its rank in the order that the reads impose.
 
-    An op's level is its rank in the order that the reads impose. The reads of the p-th smallest set
-    get level ``2 p + 1``, and the additions of elements that first appear in that set get ``2 p``.
-    Other additions that happened get ``2 sets``, and all remaining ops ``2 sets + 1``, where
-    ``sets`` is the number of distinct sets read. Return a result code, and ``sets``.
+    The ranks go into ``level``. Suppose that n distinct sets were read, numbered from 0 by size:
+
+    - Additions whose element first appears in set p get ``2 * p``, and reads of set p ``2 * p +
+      1``.
+    - Other additions that happened get ``2 * n``, and all remaining ops ``2 * n + 1``.
+
+    ``by_value`` receives, for each element, an op that added it, one that found it and one that
+    missed it. Return a pair: ``_FINE`` or an error code, and n.
     """
     adder, found, missed = by_value[0], by_value[1], by_value[2]
     sets = 0
@@ -382,10 +393,11 @@ def _sort_out(  # type: ignore[no-untyped-def]
 def _one_by_one(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, by_value, named, moment, step
 ):
-    """Judge a set that was never read whole, element by element; return ``_FINE`` or an error code.
+    """Judge each element of a set separately; return ``_FINE`` or an error code.
 
-    The code is ``_AMBIGUOUS`` if any element may have been added twice. Sorting the rows by the
-    ``moment`` and ``step`` filled in here gives a linearization; step -1 means "left out".
+    No op may have read the whole set. The code is ``_AMBIGUOUS`` if any element may have been added
+    twice. Sorting the rows by the ``moment`` and ``step`` filled in here gives a linearization;
+    step -1 means "left out".
     """
     code = _sum_up(low, high, kind, outcome, completed, argument, truth, by_value, named, step)
     if code != _FINE:

@@ -3,9 +3,9 @@
 At any time one item must be at the bottom of the stack. Find an item that can be there while all
 others come and go, take it away, and look at the rest in the same way.
 
-Example: 1 is pushed in [0, 1] and 2 in [2, 3], then 1 is popped in [4, 5] and 2 in [6, 7]. 1
-cannot be at the bottom, since 2 is still there after 1 was popped; 2 cannot either, since 1 was
-there before 2 was pushed.
+Example: A is pushed during [0, 1] and B during [2, 3]; then A is popped during [4, 5] and B during
+[6, 7]. A cannot be at the bottom, since B is still there after A was popped. Nor can B, since A was
+there before B was pushed.
 
 Sources: Abdulla, Grahn, Jonsson, Krishna & Mishra, "Efficient linearizability monitoring" (PLDI
 2025), in quadratic time; Lee & Mathur, "Efficient decrease-and-conquer linearizability monitoring"
@@ -70,18 +70,20 @@ _HINTS: Final = {
 def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its stack are linearizable.
 
-    The algorithm covers histories in which each item that came out went in once. There may be
-    takes that found nothing and indeterminate puts, but indeterminate takes are assumed to have
-    taken nothing. If no linearization fits that assumption, the key is undecided.
+    The algorithm covers histories in which each item that came out went in once. There may be pops
+    that found nothing and indeterminate pushes, but indeterminate pops are assumed to have taken
+    nothing. If no linearization fits that assumption, the key is undecided.
 
-    Correctness: An item that need not be there at any moment can go in and immediately come out
-    again, whatever else the stack holds. Each of the others has to be there during an interval. At
-    a moment outside all intervals the stack may as well be empty: a history stays linearizable when
-    items are left out, so the items before that moment and those after it can be arranged one after
-    the other. Between two such moments some item is at the bottom throughout, so no other operation
-    may be forced to precede its push or to follow its pop. Any such item can go in
-    first and come out last around any arrangement of the others. It therefore does not matter
-    which one is taken away before looking at the rest.
+    Correctness: If an item's push and pop overlap in time, it can be pushed and popped at once,
+    whatever else the stack holds. Every other item must be on the stack from the end of its push to
+    the start of its pop. At a moment outside all these intervals the stack may as well be empty,
+    because a history stays linearizable when items are left out. So such moments split the items
+    into groups that can be judged separately.
+
+    Within a group the stack is never empty, so one item is at the bottom throughout. An item
+    qualifies if its push can be the group's first operation and its pop the last. It then fits
+    around any arrangement of the other items. So remove any item that qualifies, and judge the rest
+    in the same way.
 
     Cost: O(n log n).
     """
@@ -115,13 +117,14 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
 
 
 def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
-    """Find an order of pushes and pops, or a group of items that has no such order.
+    """Find a legal order of pushes and pops, or a group of items that has no such order.
 
-    Returns:
-        Three arrays. The first lists the steps in order: ``item + 1`` for a push, ``-1 - item`` for
-        a pop. The second has items of which none can be at the bottom; it is empty on success. The
-        third has an entry per step: for a push onto an empty stack, the time from which the stack
-        cannot be empty, and otherwise START.
+    Return three arrays:
+
+    1. The steps in order: ``item + 1`` for a push, ``-1 - item`` for a pop.
+    2. On failure, a group of items in which no item can be the bottom one. Empty on success.
+    3. A time per step. For a push onto an empty stack, it is the latest possible time of the first
+       push in that item's group. All other steps have the placeholder ``START``.
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -187,7 +190,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _held(items, many):  # type: ignore[no-untyped-def]
-    """Return the items that must be on the stack at some moment, ordered by PUT_BY."""
+    """Return the items whose push ended before their pop began, sorted by the end of the push.
+
+    This includes items that were never popped. All others can be pushed and popped at one instant.
+    """
     order = ascending(items[PUT_BY, :many])
     mine = np.empty((6, many), dtype=np.int64)
     count = 0
@@ -202,10 +208,9 @@ def _held(items, many):  # type: ignore[no-untyped-def]
 def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
     """Order the pushes and pops by repeatedly removing an item that can be at the bottom.
 
-    ``items`` comes from ``_held``; PUT is set to -1 for removed items. Fill ``steps`` and ``since``
-    like the first and third result of ``_unstacked``. A *piece* is an index range of items, split
-    wherever the stack may be empty. Return the number of steps, and the bounds of a piece in which
-    no item can be at the bottom (0, 0 if there is none).
+    Fill ``steps`` with the order and ``since`` with times, as described in ``_unstacked``. Return
+    (number of steps, low, high): on failure, no item left in ``low:high`` can be the bottom one; on
+    success both are 0. ``items`` comes from ``_held``; removing i sets ``items[PUT, i]`` to -1.
     """
     many = items.shape[1]
     covered = np.zeros(many + 1, dtype=np.int64)
@@ -221,6 +226,7 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
     bottoms = tree_of(np.full(many, START, dtype=np.int64))
     following = np.arange(many + 1)
     # The remaining tasks, last first: arrange a piece (its bounds), or take out an item (and -1).
+    # A piece is a range of items between two moments at which the stack may be empty.
     work = np.empty((many + 2, 2), dtype=np.int64)
     work[0, 0], work[0, 1], todo = 0, many, 1
     count, depth = 0, 0

@@ -1,8 +1,8 @@
-"""Decide whether a text that is written, appended to and read whole is linearizable.
+"""Decide whether a *text* is linearizable: a string with the calls write, append and read.
 
-If nothing was written or appended twice, each read reveals to which text an append was made. The
-append is then a compare-and-set of whole texts, and ``registers`` decides. An append that nobody
-saw is a write that was overwritten unseen.
+If no string was written or appended twice, a read reveals which value each append extended. The
+append then acts like a compare-and-set from the old string to the new one, so the algorithm in
+``registers.py`` applies. An append that no read shows is treated as a write that nobody read.
 
 Example: "a" is written, then "b" and "c" are appended at the same time, and later reads answer
 "ab" and "ac". Both appends replaced "a", but only one of them can have done so.
@@ -27,21 +27,24 @@ from hearsay.histories.columns import FUNCTIONS, NO_VALUE
 
 _READ, _WRITE, _APPEND = range(3)
 
-_AMBIGUOUS: Final = Undecided(reason="a text that was read can be composed in more than one way")
-_FOREIGN: Final = Undecided(reason="the history has an operation that a text does not support")
-_NOBODY: Final = "no writes and appends produce the text that was read"
-_APART: Final = "a text that was appended once follows two different texts"
-_STALE: Final = "the read lacks a change that had ended before, and no later write explains it"
+_AMBIGUOUS: Final = Undecided(reason="several sequences of writes and appends fit the same read")
+_FOREIGN: Final = Undecided(reason="a call is not a read, write or append of a string")
+_NOBODY: Final = "no sequence of the writes and appends produces the text that was read"
+_APART: Final = "a string was appended only once, but reads show it after two different prefixes"
+_STALE: Final = "the read misses an update that had ended before it began and was not overwritten"
 
 _TWICE: Final = -1
-"""Used in place of a row number for a text that is empty, or was written or appended twice."""
+"""Stands in for the index of the op that wrote or appended a string, if that is ambiguous.
+
+This applies to the empty string, and to a string that was written or appended twice.
+"""
 
 
 class _Made(NamedTuple):
-    """The origin of a text: the op in ``row`` made it by appending to ``before``.
+    """The last step in making a string that some read returned, in full or as a prefix.
 
-    If ``before`` is None, that op wrote the whole text. ``reader`` is the row of a read whose
-    answer begins with this text.
+    ``row`` is the index of the op that made the string. If that op is an append, ``before`` is the
+    value that it extended; for a write, ``before`` is None. ``reader`` is the index of the read.
     """
 
     row: int
@@ -50,7 +53,10 @@ class _Made(NamedTuple):
 
 
 class _Calls(NamedTuple):
-    """One entry per row: kind of call, outcome, and index in ``Rows.values`` of the op's text."""
+    """Three lists with one entry per op: its kind of call, its outcome, and its string.
+
+    ``said`` has the string that the op wrote, appended or read, as an index into ``Rows.values``.
+    """
 
     kind: list[int]
     outcome: list[int]
@@ -63,10 +69,10 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     The algorithm covers keys on which each text that was read can be composed in one way only from
     what was written and appended.
 
-    Correctness: An append whose result was read was made to one text, which the read shows. So it
-    did what a compare-and-set of that text does, as in ``registers.decide_keys``. An append that
-    nobody saw either never happened, or no read came between it and the next write. So it acts like
-    a write of a value that nobody read.
+    Correctness: If a read shows an appended piece, the prefix before that piece is the value that
+    the append extended. So the append acts like a compare-and-set from that prefix, and
+    ``registers.decide_keys`` applies. An append that no read shows either never happened, or was
+    overwritten before the next read. So it acts like a write of a value that nobody read.
 
     Cost: O(n log n), and the length of all distinct texts that were read.
     """
@@ -100,7 +106,7 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 
 
 class _Key:
-    """The operations on one key, and what its reads reveal about them."""
+    """The operations on one key, and the writes and appends behind each string that was read."""
 
     def __init__(self, rows: Rows, calls: _Calls, key: int, initial: str) -> None:
         self._initial = initial
@@ -119,7 +125,10 @@ class _Key:
         self._possible: dict[str, bool] = {}
 
     def problem(self) -> Answer[Clash] | None:
-        """Return the answer if it is known without running the register algorithm, else None."""
+        """Try to split every string that was read into a write and appends; None on success.
+
+        Otherwise return the key's verdict: a ``Clash``, or ``Undecided``.
+        """
         if any(self._kind[row] < 0 for row in self._rows) or not all(
             isinstance(text, str) for text in self._text.values()
         ):
@@ -134,7 +143,7 @@ class _Key:
         return None
 
     def _explain(self, text: str, reader: int) -> Answer[Clash] | None:
-        """Record which write and appends produced the text that row ``reader`` read.
+        """Record which write and appends produced ``text``; ``reader`` is the index of its read.
 
         Return None on success, ``Undecided`` if the text can be composed in several ways, or a
         ``Clash`` if no composition is consistent.
@@ -170,7 +179,7 @@ class _Key:
         return [end for end in ends if end in self._makers[_APPEND]]
 
     def _is_possible(self, text: str) -> bool:
-        """Return whether appends can make ``text`` out of a written text or the initial one."""
+        """Return whether ``text`` is the initial or a written value, plus any appended pieces."""
         possible, pending = self._possible, [text]
         while text not in possible:
             top = pending[-1]
@@ -183,9 +192,10 @@ class _Key:
         return possible[text]
 
     def stale_read(self, rows: Rows) -> Clash | None:
-        """Return a ``Clash`` if a read misses the newest change completed before it, or None.
+        """Return a ``Clash`` if a read misses the last write or append before it, else None.
 
-        A read is not stale if its text begins with a write that may have followed the missed op.
+        The miss is excused if another write may have overwritten the missed op, and the read's
+        answer begins with the value of that write.
         """
         invoked = dict(zip(self._rows, rows.invoked[self._rows].tolist(), strict=True))
         ended = dict(zip(self._rows, rows.completed[self._rows].tolist(), strict=True))
@@ -212,7 +222,7 @@ class _Key:
         return None
 
     def _behind(self, text: str) -> set[int]:
-        """Return the rows of the write and appends that produced ``text``, as far as known."""
+        """Return the indices of the ops that are known to have built ``text``, piece by piece."""
         rows = set()
         while text in self._made:
             made = self._made[text]
@@ -223,7 +233,7 @@ class _Key:
         return rows
 
     def shown(self, clash: Clash) -> Clash:
-        """Return ``clash`` with more evidence: reads that show which text each append extended."""
+        """Return ``clash`` with more evidence: for each append, a read that shows its prefix."""
         evidence = set(clash.evidence)
         for row in clash.evidence:
             if row in self._place:

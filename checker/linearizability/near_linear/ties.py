@@ -1,8 +1,8 @@
 """Adjust times so that each operation of a process ends strictly before its next one begins.
 
-Two operations touch if one begins at the very moment at which the other ends. Such intervals do
-not precede each other, although one process ran both. ``spread`` replaces times by ranks that
-differ wherever the order of a process demands it.
+Two operations *touch* if one begins at the very moment at which the other ends. By their times
+alone they count as concurrent. That is wrong if one process ran both, since their order is then
+known. ``spread`` replaces times by ranks that differ wherever the order of a process demands it.
 
 Example: a process writes 1 in [0, 5] and then reads nil in [5, 9]. These times allow the read to
 come first. Their ranks, [1, 2] and [3, 4], do not.
@@ -33,12 +33,12 @@ def touching(rows: Rows) -> Int64s:
 
 
 def spread(rows: Rows, keys: Sequence[int]) -> Rows:
-    """Replace the times of these keys by ranks, so that no two operations of a process touch.
+    """Replace timestamps by ranks, so that each op ends strictly before its process's next op.
 
-    Events at the same time are ranked in this order: invocations, then completions, then the
-    invocations of processes whose previous operation ended at that time, and so on. An operation
-    that preceded another still does. In addition, some operations of different processes that only
-    touched now come one strictly after the other.
+    Only the ops on ``keys`` are returned. Events at the same time are ranked in this order:
+    invocations, then completions, then the invocations of processes whose previous operation ended
+    at that time, and so on. An operation that preceded another still does. As a side effect, if an
+    op ends just as another process's op begins, the two may become ordered as well.
     """
     pieces = [np.arange(*rows.span(key)) for key in keys]
     sizes = [piece.size for piece in pieces]
@@ -67,8 +67,9 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
 def _levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
     """Fill ``level`` with the rank of each invocation among the events at the same time.
 
-    Invocations get even ranks; odd ones are left for completions. Return for each key whether two
-    operations of a process touch, that is, whether any rank is above 0.
+    Invocations get even ranks; odd ones are left for completions. The rank is 0 unless the op began
+    at the very moment at which its process's previous op ended. Return for each key whether it has
+    such an op.
     """
     touched = np.zeros(starts.size - 1, dtype=np.bool_)
     latest = np.full(processes, -1, dtype=np.int64)

@@ -18,12 +18,12 @@ from hearsay.checker.kernels.jit import inner_jit
 from hearsay.checker.linearizability.near_linear.base import START
 
 NOWHERE: Final = 2**40
-"""A huge number: adding it to an entry keeps ``first_zero`` from ever finding that entry."""
+"""A huge number. Add it to a leaf of a segment tree to make ``first_zero`` skip that leaf."""
 
 
 @inner_jit
 def tree_of(numbers):  # type: ignore[no-untyped-def]
-    """Return a segment tree for range maxima; unused leaves hold START."""
+    """Return a segment tree for range maxima, padded with the smallest int64 (``START``)."""
     size = 1
     while size < numbers.size:
         size *= 2
@@ -85,7 +85,10 @@ def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
-    """Add ``number`` at positions ``low..high - 1`` of a tree made by ``tree_of_sums``."""
+    """Add ``number`` to each leaf in ``low..high - 1`` of a segment tree.
+
+    ``tree`` and ``delta`` (its lazy range additions) are the two arrays from ``tree_of_sums``.
+    """
     size = tree.size // 2
     left, right = low + size, high + size
     if left >= right:
@@ -111,9 +114,9 @@ def add(tree, delta, low, high, number):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def first_zero(tree, delta):  # type: ignore[no-untyped-def]
-    """Return the position of the first zero, or the number of leaves if there is no zero.
+    """Return the position of the first leaf that is zero, or the number of leaves if none is.
 
-    The tree comes from ``tree_of_sums``. The caller must ensure that no number is negative.
+    ``tree`` and ``delta`` are the two arrays from ``tree_of_sums``. No leaf may be negative.
     """
     size = tree.size // 2
     if tree[1] != 0:

@@ -1,8 +1,8 @@
 """Guess a linearization depth first, in plain Python.
 
-Most correct histories have so many linearizations that the first guesses lead to one, long before a
-breadth-first search would finish.  This is the algorithm of Wing & Gong (1993), which is explained
-in ``compiled/depth_first.py``.  This version gives up early and never claims a violation.
+Most correct histories have so many linearizations that greedy guessing finds one of them long
+before a breadth-first search would finish. This is the algorithm of Wing & Gong (1993), which is
+explained in ``compiled/depth_first.py``. This version gives up early and never claims a violation.
 """
 
 from __future__ import annotations

@@ -3,11 +3,11 @@
 Two facts spare the search most of its work where values are unique:
 
 1. A value that only one operation installs does not come back.  So a configuration is dead if it
-   overwrites that value while an answered operation still has to find it.
-2. A write whose value nobody needs can hide: right before another write, it changes nothing for
-   anyone.  So whenever a write is linearized, all open writes of this sort are linearized just
-   before it.  Nothing is lost: an operation between such a write and the next one would have to
-   find the value that nobody needs.
+   overwrites that value while an answered operation still has to see it.
+2. A write whose value no operation saw is harmless right before another write, which overwrites it
+   at once. So whenever a write is linearized, all such unseen writes in flight are linearized just
+   before it. This loses no linearization, because no read can come between an unseen write and the
+   next write anyway.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from hearsay.histories.op import Op, answer_of
 
 @dataclass(slots=True)
 class _Demand:
-    """The answered operations that saw a given value and have not returned yet in the search.
+    """The operations that saw a given value, and whose completion the search has not reached yet.
 
     ``to_come`` counts those not invoked yet; ``open`` is a bitmask of those in flight.
     """
@@ -33,7 +33,7 @@ class _Demand:
 
 
 class LookAhead:
-    """Tracks which values are still needed, so that the search can skip steps that lead nowhere."""
+    """Tracks which values later answers depend on, so that the search can skip dead ends."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         """Prepare for a search of ``ops``, which must be all operations that it will see."""
@@ -47,7 +47,7 @@ class LookAhead:
             if value is not None and installers[value] == 1:
                 self._demands.setdefault(value, _Demand()).to_come += 1
         self.hidden = 0
-        """A bitmask of the writes in flight whose value no operation needs."""
+        """A bitmask of the writes in flight whose value no operation reads or expects."""
 
     def invoked(self, op: Op, bit: int) -> None:
         """Note that an answered op was invoked; ``bit`` stands for it in bitmasks from now on."""
@@ -59,16 +59,17 @@ class LookAhead:
             self.hidden |= bit
 
     def returned(self, op: Op, bit: int) -> None:
-        """Note that the op returned.  Its ``bit`` is free again."""
+        """Note that the op completed, so that ``bit`` no longer stands for it in bitmasks."""
         demand = self._demands.get(self._found(op))
         if demand is not None:
             demand.open &= ~bit
         self.hidden &= ~bit
 
     def is_dead(self, left: Hashable, linearized: int) -> bool:
-        """Return whether some answer becomes impossible if the value ``left`` is replaced now.
+        """Return whether overwriting the current value now would make some answer impossible.
 
-        ``linearized`` is a bitmask of the ops in flight that have already taken effect.
+        ``left`` is the current value. ``linearized`` is a bitmask of the ops in flight that have
+        already taken effect.
         """
         demand = self._demands.get(left)
         return demand is not None and (demand.to_come > 0 or bool(demand.open & ~linearized))

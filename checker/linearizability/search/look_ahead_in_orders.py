@@ -1,8 +1,8 @@
 """Prune the search of lists and queues by the order that later answers reveal.
 
-Until it is observed, a list or a queue can be in as many states as its elements have orders, and
-these states never merge again.  But a later answer reveals the order, and a state that contradicts
-it is a dead end already.
+After n concurrent appends or enqueues, a list or queue can be in n! states, one per permutation,
+and these states never merge again. But a later answer reveals the order, and a state that
+contradicts it is a dead end already.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from hearsay.histories.call import Call, Dequeue, Enqueue, Failed, Ok, Read
 from hearsay.histories.op import FOREVER, Nanos, Op
 from hearsay.histories.values import identity
 
-_HOPELESS: Final = Inconsistent("later answers rule this out")
+_HOPELESS: Final = Inconsistent("this step contradicts a later answer")
 _ALWAYS: Final = Nanos(-(2**63))
 
 
@@ -36,9 +36,9 @@ def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
 
 
 class _LookAheadList(AppendList):
-    """A list that refuses an append that contradicts the longest list read.
+    """A list model that refuses an append if it contradicts the longest answer of any read.
 
-    A list only grows, so each of its states is a prefix or an extension of the longest list read.
+    A list only grows, so each of its states is a prefix or an extension of that answer.
     """
 
     def __init__(self, ops: Sequence[Op]) -> None:
@@ -62,7 +62,7 @@ class _LookAheadList(AppendList):
 class _LookAheadQueue(Queue):
     """A queue that refuses steps that contradict the dequeues in the history.
 
-    It has two rules. An element cannot be enqueued behind one that was dequeued later. And an
+    It has two rules. Element A cannot be enqueued behind B if A was dequeued before B. And an
     indeterminate dequeue cannot take an element that an answered dequeue returned. Both rules apply
     only to elements that were enqueued once and returned at most once.
     """
@@ -82,9 +82,9 @@ class _LookAheadQueue(Queue):
             elif isinstance(op.call, Dequeue) and not isinstance(op.outcome, Failed):
                 unseen.append(op.invoked)
         self._out_from: dict[Hashable, Nanos] = {}
-        """The earliest moment at which each element can come out."""
+        """The earliest time at which each element can have been dequeued."""
         self._out_by: dict[Hashable, Nanos] = {}
-        """The latest moment at which each element came out, if it certainly did."""
+        """The time by which each element had been dequeued, if an answered dequeue returned it."""
         for name, times in put.items():
             seen = takings.get(name, ())
             if times == 1 and len(seen) == 1:

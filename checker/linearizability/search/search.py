@@ -8,15 +8,15 @@ invocation to its return.  An *observer*, such as a read, changes no state; a *m
 rules keep the set small:
 
 1. A configuration holds only what is open: the state, which open mutators have taken effect,
-   which open observers are still *owed* a state that fits their answer, and how many
+   which open observers still wait for a state that fits their answer (*owed*), and how many
    indeterminate operations of each kind were *used*.  So memory is O(window), where the window
    is what is open at one time, and not O(n).
 2. Observers are linearized as soon as the state agrees with their answer.  Nothing is lost: they
    change no state, and everything before them is already linearized.
 3. Indeterminate operations with equal calls are interchangeable, so they are counted.  One that
    would not change the state is not used.
-4. Take two configurations with the same state and mutators done.  If the *owed* and *used*
-   operations of one are subsets of the other's, only that one, the *least*, is kept.
+4. Let A and B have the same state and the same mutators linearized. B is dropped if it owes every
+   observer that A owes, and has used at least as many operations of each kind.
 5. For a ``ValueModel``, ``look_ahead`` drops configurations that contradict later answers.
 """
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from hearsay.histories.columns import Int64s
 
 Trail: TypeAlias = "tuple[int, Trail] | None"
-"""A linked list of the op indices linearized so far, newest first; None if empty or untraced."""
+"""A linked list of the op indices linearized so far, newest first; None if none are recorded."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,16 +56,15 @@ class DeadEnd:
 
 @dataclass(frozen=True, slots=True)
 class Counted:
-    """A proof by counting: the object changed to some value more often than that was written.
+    """A proof by counting: the object changed to some value v more often than v was written.
 
-    Operations saw another value, then this value, then another, then this one again, and so on.
-    Each such change needs a write of its own.
+    Operations saw another value, then v, then another, then v again, and so on. Each change to v
+    needs a write of its own.
 
     Attributes:
-        others: One op per change, which saw another value before it; None stands for the initial
-            value.
-        seers: One op per change, which saw the value after it.
-        bringers: All ops that may have written the value; there are fewer of them than changes.
+        others: One op before each change, which saw another value (None: the initial value).
+        seers: One op after each change, which saw v.
+        bringers: All ops that may have written v; there are fewer of them than changes.
     """
 
     others: tuple[Op | None, ...]
@@ -73,7 +72,7 @@ class Counted:
     bringers: tuple[Op, ...]
 
     def ops(self) -> tuple[Op, ...]:
-        """Return all operations of the proof, ascending by index."""
+        """Return the ops in ``others``, ``seers`` and ``bringers``, ascending by index."""
         named = {op.index: op for op in (*self.others, *self.seers, *self.bringers) if op}
         return tuple(named[index] for index in sorted(named))
 
@@ -81,21 +80,21 @@ class Counted:
 class Stretch(Protocol):
     """A time interval whose operations have no linearization, whatever the initial value.
 
-    An operation that was open when the stretch began may have taken effect before it or within.
+    An operation in flight at the start of the interval may take effect before or during it.
     """
 
     @property
     def ops(self) -> Sequence[Op]:
-        """Return the ops, ascending by index; one that may not have happened is indeterminate."""
+        """Return the ops by index; any that may lie outside the interval is made indeterminate."""
         ...
 
     @property
     def left_open(self) -> bool:
-        """Return whether some call of ``stuck`` ran out of budget."""
+        """Return whether the method ``stuck`` ever gave up for lack of time or memory."""
         ...
 
     def stuck(self, positions: Sequence[int], budget: Budget) -> Stuck | None:
-        """Search the ops at these ascending positions; return the proof of a violation, or None."""
+        """Check ``ops`` at these ascending positions; return a violation if one can be proven."""
         ...
 
 
@@ -104,12 +103,12 @@ class Stuck(NotLinearizable):
     """A search's proof of a violation: no configuration was left when ``op`` returned.
 
     Attributes:
-        op: The operation at which the search stopped. If it looked ahead, the impossible answer may
-            be a later one.
+        op: The operation at which the search stopped. If the search used later answers to prune,
+            the impossible answer may be a later one.
         explained: Number of operations that had completed before ``op``.
         dead_ends: One for each state that was possible at that moment.
-        counted: The proof by counting, if that is how it was found.
-        nearby: A stretch of time that is impossible by itself, if that is how it was found.
+        counted: The proof by counting, if the violation was found that way.
+        nearby: A time interval that is impossible by itself, if the violation was found that way.
         all_ends: True if ``dead_ends`` covers all states that were possible.
     """
 
@@ -122,7 +121,7 @@ class Stuck(NotLinearizable):
 
 
 _LANE: Final = 24
-"""The width in bits of each counter in ``_Entry.used``; ``_covers`` uses the top bit as a guard."""
+"""The bits per counter in ``_Entry.used``; the top bit stops borrows when ``_covers`` subtracts."""
 
 _COMPARED_AT_ONCE: Final = 32
 """The number of comparisons that are charged to the budget as one configuration."""
@@ -149,12 +148,12 @@ def search(
         model: The sequential specification of the object.
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
-        traced: If true, record the linearization, which takes O(n) memory instead of O(window).
-        looks_ahead: If true, use later answers, which is much faster. ``Stuck.op`` is then merely
-            where the search noticed the violation; otherwise it is the first completion that
-            nothing explains.
+        traced: If true, record the linearization, which takes O(n) memory.
+        looks_ahead: If true, prune configurations that contradict later answers, which is much
+            faster. ``Stuck.op`` is then merely where the search noticed the violation; otherwise it
+            is the first completion that nothing explains.
 
-    Cost: exponential in the number of mutators open at the same time, linear in the history.
+    Cost: exponential in the number of concurrent ops that change state, linear in the history.
     """
     relevant = _relevant(ops, model)
     look_ahead = LookAhead(relevant, model) if looks_ahead and has_values(model) else None
@@ -177,7 +176,7 @@ def _relevant(ops: Sequence[Op], model: Model[State]) -> list[Op]:
 
 
 def _noticed(certain: Sequence[Op], optional: Sequence[Op], model: ValueModel) -> list[Op]:
-    """Return the ``optional`` ops whose value a ``certain`` op saw, directly or via a cas chain."""
+    """Return the indeterminate ops whose value an answered op saw, directly or via a cas chain."""
     seen = {model.needs(op.call, op.outcome) for op in certain if isinstance(op.outcome, Ok)}
     installers: dict[Hashable, list[Op]] = {}
     for op in optional:
@@ -196,10 +195,9 @@ def _noticed(certain: Sequence[Op], optional: Sequence[Op], model: ValueModel) -
 class OpenSearch(Generic[State]):
     """An incremental form of ``search``, fed one event at a time while the history still grows.
 
-    It forgets operations once they have completed.  ``states_max`` applies to each completion.
-
-    Events must come in time order, at one instant invocations first.  An op must have its
-    outcome already when it is passed to ``invoke``.
+    Events must come in time order; at equal times, invocations come first. The caller must hold an
+    invocation back until the op's outcome is known. Completed operations are forgotten, and each
+    completion may explore up to ``budget.states_max`` configurations.
     """
 
     def __init__(self, model: Model[State], budget: Budget) -> None:
@@ -229,8 +227,8 @@ class OpenSearch(Generic[State]):
 class _Kind:
     """Indeterminate operations with equal calls, which are interchangeable.
 
-    If an op must follow an open op of its own process, it gets a ``_Kind`` to itself, and ``after``
-    is the bit of that earlier op. Otherwise ``after`` is 0.
+    An op that began just as its process's previous op ended gets a ``_Kind`` to itself. ``after``
+    is then the earlier op's bit in the search's bitmasks, and otherwise 0.
     """
 
     number: int
@@ -240,10 +238,10 @@ class _Kind:
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The part of a configuration that rule 4 (see the module's docstring) compares as subsets.
+    """The part of a configuration that says which reads still wait and which ops are spent.
 
-    ``owed`` is a bitmask of the open observers that are not linearized yet. ``used`` packs one
-    counter per ``_Kind``: how many of its indeterminate operations have taken effect.
+    ``owed`` is a bitmask of the read-only ops in flight that are not linearized yet. ``used`` packs
+    one counter per group of equal indeterminate ops (``_Kind``): how many have taken effect.
     """
 
     owed: int
@@ -253,12 +251,12 @@ class _Entry:
 
 _Where = TypeVar("_Where", bound=Hashable)
 _Frontier: TypeAlias = dict[tuple[_Where, int], list[_Entry]]
-"""A set of configurations: maps (state, bitmask of mutators done) to its least entries (rule 4)."""
+"""A set of configurations: maps (state, bitmask of linearized mutators) to the other parts."""
 
 
 @dataclass(slots=True)
 class _Wave(Generic[State]):
-    """The working data for one return: every configuration must now linearize the returning op.
+    """The working data for one op's completion, when every configuration must linearize that op.
 
     ``bit`` stands for that op. ``goal`` holds the configurations that have linearized it,
     ``passed`` those that have not yet, and ``work`` is the queue of ``passed`` ones to expand.
@@ -290,19 +288,19 @@ class _Search(Generic[State]):
         self._budget = budget
         self._traced = traced
         self._explored = 0
-        """Configurations made, plus the work of comparing them (``_COMPARED_AT_ONCE``)."""
+        """The work so far: 1 per configuration, and 1 per ``_COMPARED_AT_ONCE`` comparisons."""
         self._look_at_clock = _LOOKS_AT_CLOCK_EVERY
         self._frontier: _Frontier[State] = {(model.initial, 0): [_Entry(0, 0, None)]}
         self._open: dict[int, Op] = {}
-        """The open answered ops by their bits, mutators and observers alike.  Bits are reused."""
+        """The ops in flight that will complete ok, by the bit that stands for each in bitmasks."""
         self._mutators: dict[int, Op] = {}
         self._observers: int = 0
         self._tied = tied
         """True if some process may call at the very instant at which its previous op completes."""
         self._after: dict[int, int] = {}
-        """Maps an op's bit to the bit of the same process's previous op, where both are open."""
+        """Maps B to A (as bits of a bitmask) if one process began op B just as its op A ended."""
         self._bits: dict[int, int] = {}
-        """The bit of each op, by its index."""
+        """Maps the index of each op in flight to the bit that stands for it in bitmasks."""
         self._kinds: dict[Hashable, _Kind] = {}
         self._guards = 0
 
@@ -320,7 +318,7 @@ class _Search(Generic[State]):
         return Linearizable(lambda: _as_array(_order(trail)), self._explored)
 
     def complete(self, op: Op, returned: int) -> Stuck | Undecided | None:
-        """Handle a completion with a fresh budget; ``returned`` counts the earlier completions."""
+        """Do the work of ``OpenSearch.complete``; ``returned`` counts the earlier completions."""
         self._explored, self._look_at_clock = 0, _LOOKS_AT_CLOCK_EVERY
         return self._complete(op, returned)
 
@@ -374,9 +372,9 @@ class _Search(Generic[State]):
     # -- returns
 
     def _return(self, op: Op) -> _Frontier[State]:
-        """Extend each configuration of the frontier in all ways until it has linearized ``op``.
+        """Extend each current configuration in all ways until it includes the completing ``op``.
 
-        The results become the new frontier.  Return the configurations that still lacked ``op``.
+        The results become current. Return those passed on the way, to explain a possible failure.
         """
         bit = self._bits[op.index]
         wave: _Wave[State] = _Wave(bit)
@@ -403,7 +401,7 @@ class _Search(Generic[State]):
                     kind.after = 0
 
     def _arrive(self, wave: _Wave[State], state: State, done: int, entry: _Entry) -> None:
-        """Add a configuration to ``wave.goal``, or ``wave.work`` if it lacks the returning op."""
+        """Keep a configuration as a result if it includes the completing op, else queue it."""
         if self._linearized(done, entry) & wave.bit:
             self._keep_least(wave.goal, state, done & ~wave.bit, entry)
         elif self._keep_least(wave.passed, state, done, entry):
@@ -412,7 +410,7 @@ class _Search(Generic[State]):
     def _keep_least(
         self, frontier: _Frontier[State], state: State, done: int, entry: _Entry
     ) -> bool:
-        """Add the configuration unless rule 4 makes it redundant; return whether it was added."""
+        """Add a configuration unless an existing one is as good; return whether it was added."""
         entries = frontier.setdefault((state, done), [])
         self._explored += len(entries) // _COMPARED_AT_ONCE
         if any(self._covers(other, entry) for other in entries):
@@ -429,7 +427,7 @@ class _Search(Generic[State]):
         return True
 
     def _covers(self, better: _Entry, worse: _Entry) -> bool:
-        """Return whether ``better`` makes ``worse`` redundant, by rule 4."""
+        """Return whether ``better`` has no waiting read or spent op that ``worse`` lacks."""
         if better.owed & ~worse.owed:
             return False
         # One subtraction compares all lanes: a guard bit survives where its lane needed no borrow.
@@ -445,7 +443,7 @@ class _Search(Generic[State]):
         for bit, op in self._mutators.items():
             if done & bit or not self._is_ready(bit, linearized):
                 continue
-            assert isinstance(op.outcome, Ok), "only answered operations have a bit"
+            assert isinstance(op.outcome, Ok), "expected an answered op, not an indeterminate one"
             after = step(state, op.call, op.outcome)
             if isinstance(after, Inconsistent):
                 continue
@@ -475,7 +473,7 @@ class _Search(Generic[State]):
         return self._look_ahead is not None and self._look_ahead.is_dead(left, linearized)
 
     def _hidden_before(self, op: Op, done: int, linearized: int) -> int:
-        """Return a bitmask of the unread open writes that can take effect just before ``op``."""
+        """Return a bitmask of the writes in flight that nobody reads and ``op`` can overwrite."""
         if self._look_ahead is None or not self._look_ahead.is_blind(op):
             return 0
         hidden = self._look_ahead.hidden & ~done & ~self._bits[op.index]
@@ -484,13 +482,15 @@ class _Search(Generic[State]):
         return sum(bit for bit in _bits_of(hidden) if self._is_ready(bit, linearized))
 
     def _settle(self, state: State, done: int, entry: _Entry, owed: int) -> _Entry:
-        """Return ``entry`` after linearizing each observer in ``owed`` that fits ``state``."""
+        """Linearize the reads in the bitmask ``owed`` that fit ``state``; return the new entry."""
         progress = True
         while owed and progress:
             progress = False
             for bit in _bits_of(owed):
                 op = self._open[bit]
-                assert isinstance(op.outcome, Ok), "only answered operations have a bit"
+                assert isinstance(op.outcome, Ok), (
+                    "expected an answered op, not an indeterminate one"
+                )
                 if not self._is_ready(bit, self._linearized(done, entry)):
                     continue
                 owed &= ~bit
@@ -516,7 +516,7 @@ class _Search(Generic[State]):
     def _dead_ends(
         self, op: Op, before: _Frontier[State], passed: _Frontier[State]
     ) -> tuple[DeadEnd, ...]:
-        assert isinstance(op.outcome, Ok), "only answered operations return"
+        assert isinstance(op.outcome, Ok), "the search cannot get stuck at an op without an answer"
         ends: dict[State, DeadEnd] = {}
         for frontier in (before, passed):
             for (state, _), entries in frontier.items():
@@ -547,7 +547,7 @@ def _events(ops: Sequence[Op]) -> Iterable[tuple[bool, Op]]:
 
 
 def _tied_predecessors(ops: Sequence[Op]) -> dict[int, int]:
-    """Map op indices to the index of the same process's previous op, if no time lies between."""
+    """Find the ops that began just as their process's previous op ended; map each to that op."""
     latest: dict[ProcessId, tuple[int, Nanos]] = {}
     tied: dict[int, int] = {}
     for op in ops:

@@ -34,7 +34,7 @@ class Condition(Enum):
 
 
 class NoSuchCondition(CheckerError, ValueError):
-    """The condition is not defined for the model."""
+    """The chosen consistency condition, such as "regular", is not defined for the model."""
 
     def __init__(self, condition: Condition, model: str) -> None:
         super().__init__(f"{condition.value} works only for registers, not for a {model}")

@@ -28,7 +28,7 @@ from hearsay.histories.quantities import describe_duration
 
 _START: Final = Nanos(-1)
 _SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
-"""The papers that define conditions, by kind of anomaly; all others are in Lamport 1986."""
+"""The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
 
 Judge = Callable[["RegisterWrites", Op], str | None]
 """A callback that returns why a read is wrong, ``None`` if it is right, or ``UNJUDGED``."""
@@ -59,7 +59,7 @@ class RegisterWrites:
         return self._model.installs(op.call, answer_of(op))
 
     def sources(self, op: Op) -> list[Op]:
-        """Return the other ops that write the value ``op`` saw and began before ``op`` ended."""
+        """Return the writes that ``op`` may have seen: same value, and begun before it ended."""
         writes = self._by_value.get(self.seen(op), [])
         begun = bisect_right(writes, op.completed, key=lambda write: write.invoked)
         return [write for write in writes[:begun] if write is not op]
@@ -79,7 +79,7 @@ class RegisterWrites:
     def fresh_until(self, op: Op) -> Nanos | None:
         """Return the last moment at which the value that ``op`` saw may have been current.
 
-        Return None if it is not the initial value and no write of it began before ``op`` ended.
+        Return None if the value has no possible source: neither a write nor the initial state.
         """
         ends = [self.overwritten_at(write) for write in self.sources(op)]
         if self.is_initial(op):
@@ -96,7 +96,7 @@ class RegisterWrites:
 
 
 UNJUDGED: Final = ""
-"""The result of a ``Judge`` for a read that the condition allows to see any value."""
+"""The result of a ``Judge`` for a read that is exempt from the rule: any answer would be legal."""
 
 
 def regular(writes: RegisterWrites, op: Op) -> str | None:
@@ -142,18 +142,21 @@ def fresher_than(bound: Nanos) -> Judge:
 class _Newest:
     """The newest value that one process has seen of one key, for checking monotonic reads.
 
-    The process has seen a value whose writes all began at or after ``began``; the op ``by`` saw it.
+    Attributes:
+        began: The earliest invocation of a write that can have produced this value.
+        by: The op that saw this value.
+        left: The values that the process knows to be overwritten, each with the op that showed it.
+        present: The value that the process saw or stored most recently.
     """
 
     began: Nanos = _START
     by: Op | None = None
     left: dict[Hashable, Op] = field(default_factory=dict)
-    """Maps each value that the process saw replaced to the first op that showed or did that."""
     present: Hashable | None = None
 
 
 def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) -> Verdict:
-    """Judge every read of every key by itself, and report the first wrong read of each key.
+    """Apply ``judge`` to each read in the history, and report the first wrong read of each key.
 
     A compare-and-set counts as a read of the value it found, and also as a write if it succeeded.
     """
@@ -169,11 +172,14 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
             if problem:
                 anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
                 break
-    return concluded(anomalies, _without({"reads that may see anything": free}, history))
+    return concluded(anomalies, _without({"reads concurrent with a write": free}, history))
 
 
 def _without(exempt: Mapping[str, int], history: History) -> Observations:
-    """Count the observations in ``history``, minus the ``exempt`` ones (counts by reason)."""
+    """Count the observations in ``history``, leaving out the reads that were not judged.
+
+    ``exempt`` maps each reason for not judging a read to the number of such reads.
+    """
     observed = answers_in(history)
     left_out = tuple((reason, count) for reason, count in exempt.items() if count)
     if not left_out:
@@ -201,10 +207,13 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
             first += op.process not in newest and observes(op.call, op.outcome)
             before = _step_back(writes, newest.setdefault(op.process, _Newest()), op)
             if before is not None:
-                problem = f"the same process had seen a later value: {describe_op(before)}"
+                problem = f"this process had already seen a newer value: {describe_op(before)}"
                 anomalies.append(_anomaly(key, op, [before], problem, "monotonic reads"))
                 break
-    exempt = {"first reads of a process": first, "reads of values that nobody wrote": unwritten}
+    exempt = {
+        "reads with no earlier read to compare against": first,
+        "reads of values that nobody wrote": unwritten,
+    }
     return concluded(anomalies, _without(exempt, history))
 
 

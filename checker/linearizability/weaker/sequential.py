@@ -106,7 +106,10 @@ class _Search(Generic[State]):
         return all(not isinstance(op.outcome, Ok) for op in program[done:])
 
     def _after(self, at: _At[State], number: int) -> _At[State] | None:
-        """Return ``at`` after the next op of ``programs[number]``; None if it has no legal one."""
+        """Apply the next op of ``programs[number]`` to a configuration, and return the result.
+
+        Return None if that process has no ops left, or if the op's answer does not fit.
+        """
         program, done = self.programs[number], at.done[number]
         if done == len(program):
             return None
@@ -122,7 +125,7 @@ class _Search(Generic[State]):
         )
 
     def _settled(self, at: _At[State]) -> _At[State]:
-        """Return ``at`` advanced past all read-only ops that fit next; they affect no other op."""
+        """Advance a configuration past all read-only ops that fit next; they affect no other op."""
         moved = True
         while moved:
             moved = False
@@ -140,7 +143,7 @@ class _Search(Generic[State]):
 
     def blocked(self) -> list[Op]:
         """Return the next op of each unfinished process in the farthest configuration reached."""
-        assert self.farthest is not None, "the search has run"
+        assert self.farthest is not None, "run() must be called first"
         return [
             program[done]
             for program, done in zip(self.programs, self.farthest.done, strict=True)
@@ -148,7 +151,7 @@ class _Search(Generic[State]):
         ]
 
     def state_of(self, op: Op) -> str:
-        assert self.farthest is not None, "the search has run"
+        assert self.farthest is not None, "run() must be called first"
         return self._model.describe(self.farthest.states[self._keys[op.call.key]])
 
 
@@ -209,7 +212,7 @@ def _anomaly(search: _Search[Any], evidence: Reduced) -> Anomaly:
     clock = clock_for(evidence.ops)
     done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
-    some = f"the best order explains {done:,} of them, but then" if done else "even at the start,"
+    some = f"at most {done:,} can be ordered, and then" if done else "in the initial state,"
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",
@@ -221,7 +224,8 @@ def _anomaly(search: _Search[Any], evidence: Reduced) -> Anomaly:
         details=(
             *([] if evidence.is_minimal else [NOT_MINIMAL]),
             *(
-                f"{describe_op(op, clock)} comes next, but the state is {search.state_of(op)}"
+                f"{describe_op(op, clock)} is next in its process,"
+                f" but the state is {search.state_of(op)}"
                 for op in search.blocked()
             ),
         ),

@@ -1,4 +1,4 @@
-"""Define which cycles are which anomaly, as automata over the kinds of their edges.
+"""Define the anomalies that are dependency cycles, each by an automaton over kinds of edges.
 
 Walk along the cycle from an edge of a certain kind; the automaton says which kinds may follow.
 Example: G-single begins with an rw edge and allows only ww and wr edges after it, so it has
@@ -37,7 +37,7 @@ EDGE_NAMES: Final[Mapping[int, str]] = {
     PROCESS: "process",
     REALTIME: "realtime",
 }
-"""The names of the kinds of edges in papers and drawings."""
+"""The conventional name of each kind of edge, as shown in explanations and drawings."""
 
 _WRITES: Final = (WW, WW_INFERRED)
 _DEPENDS: Final = (WW, WW_INFERRED, WR)
@@ -66,7 +66,11 @@ class CycleClass:
     per_key: bool = False
 
     def table(self, extras: Sequence[int]) -> Int64s:
-        """Return the transitions for ``walk_home``, also allowing edge kinds in ``extras``."""
+        """Return this class's automaton as a table: ``table[state, edge kind]`` is the next state.
+
+        -1 means that the edge is forbidden. ``extras`` lists the further kinds of edges (process,
+        realtime) that the cycle may use.
+        """
         table = np.full((len(self.steps), SAME_KEY + self.per_key), -1, dtype=np.int64)
         for state, steps in enumerate(self.steps):
             for kind, after in steps.items():
@@ -175,7 +179,7 @@ G_UPDATE: Final = CycleClass(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Step:
-    """One dependency of a cycle; ``src`` and ``dst`` are transactions (rows of the columns)."""
+    """One edge of a dependency cycle; ``src`` and ``dst`` index transactions in ``TxnColumns``."""
 
     src: int
     dst: int

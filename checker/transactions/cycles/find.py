@@ -1,10 +1,11 @@
 """Find the cycles of a dependency graph, one class of anomalies after the other.
 
-To decide whether the graph has a cycle of one of Adya's classes, cycles are never enumerated.
-Instead, strongly connected components are computed in linear time, on a subgraph with only some
-kinds of edges or on a graph with two copies of each node. Only then is a short example cycle
-searched for. That search goes breadth first over pairs (node, automaton state), so unlike a search
-over paths it never repeats work.
+Cycles are never enumerated. Whether the graph has a cycle of one of Adya's classes is decided in
+linear time, from the strongly connected components of a graph derived for that class.
+
+Only then is a short example searched for. Each class is defined by an automaton over the kinds of
+edges (``CycleClass``). The search goes breadth first over pairs (graph node, automaton state), so
+unlike a search over paths it never repeats work.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
 
 _SEARCHES: Final = 50
-"""An estimate of how many passes the searches make over the graph, used to choose an engine."""
+"""The estimated number of passes over the graph; it decides whether to use compiled kernels."""
 
 _WORK_MAX: Final = 30
 """The work limit, in passes over the edges, for finding more examples or shorter ones."""
@@ -86,9 +87,10 @@ def find_cycles(
 ) -> Cycles:
     """Find at least one cycle of every class that the graph has, short ones first.
 
-    The "-process" or "-realtime" variant of a class is searched for only if no cycle of that class
-    exists without such edges. A class other than Adya's is searched for only if it would rule out a
-    model that is still possible, except that fractured reads are always searched for.
+    Two kinds of search are skipped because they would add nothing. If a class has a cycle without
+    process or realtime edges, its "-process" and "-realtime" variants are skipped. Classes that
+    Adya did not define are skipped if all models that they rule out are ruled out already.
+    Fractured reads are always searched for.
 
     Args:
         graph: The dependencies, with process and realtime edges.
@@ -143,7 +145,7 @@ class _Region:
         return chosen
 
     def closing(self, kinds: Sequence[int]) -> Int64s:
-        """Return each rw edge that lies on a cycle whose other edges are all of ``kinds``."""
+        """Return each rw edge that closes a cycle whose other edges have a kind in ``kinds``."""
         travel = self.of_kinds(kinds)
         _, component = components(self.nodes, self.src[travel], self.dst[travel])
         forward = travel[np.argsort(-component[self.src[travel]], kind="stable")]
@@ -155,11 +157,13 @@ class _Region:
         return chosen
 
     def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
-        """Return the rw edges on cycles where every rw edge follows a kind in ``after_write``.
+        """Return the rw edges on cycles in which only certain edges come right before an rw edge.
 
-        Other edges may occur in any order. The test runs on a graph with two copies of each node:
-        edges of a kind in ``after_write`` enter the first copy, all others enter the second, and rw
-        edges leave only from the first.
+        ``after_write`` lists the kinds of edges that may do so. The cycles consist of ww, wr and rw
+        edges, and of the kinds in ``extras`` (process, realtime).
+
+        The test runs on a graph with two copies of each node. Edges of a kind in ``after_write``
+        enter the first copy, all others enter the second, and rw edges leave only from the first.
         """
         edges = self.of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]
@@ -179,7 +183,7 @@ class _Region:
 
 
 class _Hunt:
-    """Runs the cycle searches on one ``_Region`` and collects their results."""
+    """Searches the cyclic part of a dependency graph for each class of cycles, and keeps them."""
 
     def __init__(
         self, region: _Region, known: Iterable[str], wanted: Iterable[str], deadline: Deadline
@@ -231,7 +235,8 @@ class _Hunt:
     def _candidates(self, kind: CycleClass, extras: Sequence[int]) -> Int64s:
         """Return the edges from which to search for cycles of class ``kind``.
 
-        If there are any, the graph has a cycle of this class or of a more severe one.
+        Each returned edge is already known to lie on a cycle of this class or of a more severe one.
+        ``extras`` lists the further kinds of edges (process, realtime) that a cycle may use.
         """
         region = self._region
         depends = (WW, WW_INFERRED, WR, *extras)
@@ -259,10 +264,13 @@ class _Hunt:
         proven: bool,
         banned: UInt8s | None = None,
     ) -> None:
-        """Add short cycles of class ``kind`` to ``found``; each begins with an edge in ``first``.
+        """Add short cycles of class ``kind`` to ``found``.
 
-        ``proven`` means that such a cycle is known to exist, so the search for the first one has no
-        work limit. A node marked in ``banned`` may occur only as the first node of a cycle.
+        Args:
+            first: The edges with which a cycle may begin.
+            proven: True if such a cycle is known to exist; the search then has no work limit until
+                it has found one.
+            banned: Marks the graph nodes that a cycle may start from, but not pass through.
         """
         region = self._region
         if len(first) and self._deadline():

@@ -3,10 +3,9 @@
 They find strongly connected components, decide which edges close a cycle, and walk
 the shortest cycle that an automaton (``classes.CycleClass``) accepts.
 
-Example: two transactions missed each other's writes, so there is an rw edge from 0 to 1 and one
-back. ``walk_home`` starts with the first, finds the second at node 1, and closes the cycle if
-the automaton is that of G2-item. The automaton of G-single forbids a second rw edge, so there is no
-cycle.
+Example: transactions A and B missed each other's writes, so there are rw edges A -> B and B -> A.
+``walk_home`` starts with A -> B. The automaton of G2-item lets it follow B -> A, so a G2-item cycle
+is found. The automaton of G-single forbids a second rw edge, so no G-single cycle is found.
 """
 
 from __future__ import annotations
@@ -18,13 +17,17 @@ from hearsay.checker.transactions.kernels import WW, WW_INFERRED
 Array = Any
 
 SAME_KEY: Final = 7
-"""The column of an automaton's table for ww edges on the key of the cycle's first edge."""
+"""An extra edge kind in the cycle search: a ww edge on the same key as the cycle's first edge.
+
+Some anomalies, such as a lost update, are defined by such edges. Like the real edge kinds, this
+number is a column index in ``CycleClass.table``.
+"""
 
 
 def adjacency(src: Array, start: Array, order: Array) -> None:
-    """Group edges by source: those out of u become ``order[start[u] .. start[u + 1]]``.
+    """Build adjacency lists: ``order[start[u] : start[u + 1]]`` are the edges that leave node u.
 
-    ``start`` must hold zeros.
+    ``start`` must be filled with zeros.
     """
     nodes = len(start) - 1
     for e in range(len(src)):
@@ -54,8 +57,8 @@ def components(
 ) -> int:
     """Find strongly connected components (Tarjan 1972, not recursive); return their number.
 
-    Fill in the ``component`` of each node, counted from sinks to sources. ``component`` and
-    ``index`` must hold -1.
+    ``component`` receives the number of each node's component, in reverse topological order.
+    ``component`` and ``index`` must be filled with -1.
     """
     counter = 0
     found = 0
@@ -110,8 +113,8 @@ def closing(
 
     Args:
         src, dst: All edges.
-        by_source: The edges that the path may use, in topological order of their sources'
-            components.
+        by_source: The edges that the path may use, sorted topologically by the strongly connected
+            component in which they start.
         from_edges: The candidates.
         reach: Scratch space, one 64-bit word per node.
         closes: Output; set to 1 for each candidate that lies on such a cycle.
@@ -152,12 +155,12 @@ def walk_home(
     The search is breadth first over *places*: pairs of a node and a state of the automaton,
     numbered ``node * states + state``. It begins in state 0. The rows of ``edges`` are source,
     target, kind and key. Edges out of auxiliary nodes have length 0.
-    An edge of kind c leads from state s to ``table[s, c]``, or is forbidden if that is -1. Column
-    ``SAME_KEY``, if there is one, is for ww edges on the key of the first edge.
+    An edge of kind c takes the automaton from state s to ``table[s, c]``; -1 forbids the edge. If
+    ``table`` has a column ``SAME_KEY``, ww edges on the same key as ``first`` use that column.
     For each place p that is reached, ``way[0, p]`` is set to its distance and ``way[1, p]`` to the
     ``edge * states + state`` that led to it (-1 at the start). ``queues[2]`` lists these places.
-    Return the place where the cycle ends (-1 if none is as short as ``length_max``), the number of
-    edges examined, and the number of places reached.
+    Return the place where the cycle ends (-1 if no cycle has ``length_max`` edges or fewer), the
+    number of edges examined, and the number of places reached.
     """
     states, same_key = table.shape[0], table.shape[1] > SAME_KEY
     distance, parent = way[0], way[1]

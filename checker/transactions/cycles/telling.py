@@ -17,7 +17,7 @@ _SHORTENED_MAX: Final = 100
 
 
 def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
-    """Yield ``as_told`` of each cycle, skipping cycles that are like one already yielded.
+    """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
 
     Two cycles are alike if they have the same name and share a transaction.
     """
@@ -33,8 +33,8 @@ def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
 def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
     """Return ``cycle``, shortened and rotated so that it is easy to explain.
 
-    The result rules out every model that ``cycle`` does. It ends with an rw edge (a missed write),
-    if it has one. The rotation does not depend on the step with which ``cycle`` begins.
+    The result still violates every consistency model that the original does. It ends with an rw
+    edge (a missed write), if it has one. All rotations of a cycle are turned to the same start.
     """
     if cycle.name.endswith(("-process", "-realtime")):
         cycle = Cycle(cycle.name, _joined(cycle.steps))
@@ -51,7 +51,7 @@ def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
 
 
 def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Merge each run of consecutive process-order steps into a single step."""
+    """Merge consecutive process-order edges of a cycle into single edges."""
     joined = [steps[0]]
     for step in steps[1:]:
         if step.kind == joined[-1].kind == PROCESS:
@@ -62,9 +62,10 @@ def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 
 def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
-    """Return ``cycle`` with a run of steps replaced by one process or realtime step, or None.
+    """Return ``cycle`` with several edges replaced by a shortcut, or None if there is none.
 
-    The longest possible run is replaced. The result must rule out every model that ``cycle`` does.
+    A shortcut is a single process-order or real-time edge, and skips as many edges as possible. The
+    result must still violate every consistency model that ``cycle`` does.
     """
     size = len(cycle.steps)
     rows = [step.src for step in cycle.steps]

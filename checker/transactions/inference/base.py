@@ -1,4 +1,4 @@
-"""Define the results of dependency inference, and the helpers that lists and registers share."""
+"""Types and helpers shared by the inference of dependencies from lists and from registers."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ class LostUpdates:
     """Pairs of transactions that read the same version of a key and then both wrote that key.
 
     ``count`` is the total number of pairs; ``one`` and ``other`` hold the first few. ``slot[i]`` is
-    the state that pair i read: a version number, or the number of versions plus k for the initial
-    state of key k.
+    the number of the version that pair i read. The initial states of the keys are numbered after
+    the versions: with 10 versions, 12 is the initial state of key 2.
     """
 
     count: int
@@ -63,8 +63,8 @@ class Inferred:
         problem: The problems of each micro-operation, as bits such as ``kernels.GARBAGE``.
         unordered: True for each key whose reads contradict each other about the order of its
             versions, or leave it open.
-        dirty: One version per key that a failed transaction wrote and a committed version follows,
-            or -1 if the key has none.
+        dirty: A dirty update on each key, or -1: a version whose transaction failed, although a
+            committed version comes after it.
         lost: The lost updates.
         cyclic: The keys whose version order has a cycle.
         graph: The ww, wr and rw dependencies.
@@ -120,9 +120,10 @@ class Edges:
 
 
 def steps_of(columns: TxnColumns) -> int:
-    """Estimate how many array elements will be looked at, for ``engine``.
+    """Estimate how many array elements the kernels visit to infer this history's dependencies.
 
-    Micro-operations are compared with all others of their transaction.
+    The estimate decides whether compiled kernels are worth loading. It is quadratic in the length
+    of a transaction, because the micro-operations of a transaction are compared with each other.
     """
     lengths = np.diff(columns.offset)
     return 8 * len(columns.f) + 2 * len(columns.seen) + int((lengths * lengths).sum())
@@ -206,9 +207,11 @@ class Fans:
 
 
 def link_fans(edges: Edges, fans: Fans, run: Any) -> None:
-    """Add paths to ``edges`` from each source in ``fans`` to all targets of its slot.
+    """Add the many-to-many dependencies that ``fans`` describes to the graph ``edges``.
 
-    Auxiliary nodes keep the number of edges linear. No path leads from a transaction to itself.
+    For example, each reader of a version gets a path to each transaction that overwrote it. The
+    paths share auxiliary nodes, which keeps the number of edges linear. No path leads from a
+    transaction to itself. ``run`` holds the kernels, as returned by ``engine``.
     """
     slots = len(fans.slot_key)
     by_slot = np.sort(fans.target_slot.astype(np.int64) << 32 | fans.target_txn)

@@ -1,11 +1,12 @@
-"""The loops over transactions on lists; the rules of ``checker.transactions.kernels`` apply.
+"""Kernels that infer dependencies between transactions that append to lists and read them.
 
 The longest read of a key shows the order of its versions, and every other read must be a prefix of
-it. The dependencies between transactions follow from that order.
+it. The dependencies between transactions follow from that order. The conventions of
+``checker.transactions.kernels`` apply.
 
-Example: transaction 0 appends 1 and transaction 1 appends 2; transaction 2 reads [1] and
-transaction 3 reads [1, 2]. The order is 1, 2. So 0 comes before 1 (ww) and before 2 (wr), 1 before
-3 (wr), and 2 before 1 (rw), since it missed the 2.
+Example: transaction A appends 1 and B appends 2; C reads [1] and D reads [1, 2]. The order is 1, 2.
+So A comes before B (ww) and before C (wr), and B before D (wr). C missed the 2, so it comes before
+B (rw).
 """
 
 from __future__ import annotations
@@ -59,11 +60,11 @@ def order_versions(
     first_aborted: Array,
     dirty: Array,
 ) -> None:
-    """Order the versions of each key as its longest read shows them.
+    """Order the versions of each key as they appear in the longest list that was read from it.
 
-    The writer of each version in that read is marked in ``committed``, unless it failed. If a
-    committed version of key k follows one from a failed transaction, ``dirty[k]`` is set to the
-    failed transaction's version.
+    A transaction that wrote an element of that list is marked in ``committed``, unless its outcome
+    is failed. If a failed transaction's element is followed by a committed one, the failed element
+    is stored in ``dirty[k]`` for its key k.
     """
     for k in range(len(longest)):
         m = longest[k]
@@ -162,10 +163,11 @@ def judge_lists(
     external: Array,
     problem: Array,
 ) -> None:
-    """Compare each read with what its own transaction did to the key, and mark external reads.
+    """Check each read of a list against what its own transaction did to the key.
 
     A read must end with the transaction's own earlier appends.  If the transaction has read the key
-    before, the new read must equal the previous one plus the appends made in between.
+    before, the new read must equal the previous one plus the appends made in between. A read that
+    follows no own append to the key is marked in ``external``.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
@@ -224,9 +226,9 @@ def order_own_appends(
     position: Array,
     problem: Array,
 ) -> None:
-    """Mark each append that reads show out of order within its own transaction.
+    """Mark appends that appear in the list in another order than their transaction made them.
 
-    That is, the transaction's previous append to the same key is missing or comes later.
+    An append is marked if the transaction's previous append to the key is missing or comes later.
     """
     for t in range(len(offset) - 1):
         if committed[t] == 0:
@@ -325,12 +327,12 @@ def link_list_reads(
     source_slot: Array,
     source_txn: Array,
 ) -> tuple[int, int]:
-    """Add wr edges for reads and rw edges for external reads, starting at index ``edges``.
+    """Add the wr and rw edges of all reads of lists, starting at index ``edges``.
 
-    If a list ends with the reader's own appends, the wr edge comes from the writer of the last
-    element before them. A read of a key's last version precedes all appends that nobody saw, so it
-    is recorded in ``source_slot`` and ``source_txn`` as a source for ``Fans``. Return the total
-    number of edges and the number of sources.
+    The wr edge comes from the writer of the last element before the reader's own appends. A reader
+    that saw the whole known list precedes all appends that nobody saw; its key and transaction go
+    into ``source_slot`` and ``source_txn``, so that ``link_fans`` can add those rw edges later.
+    Return the total number of edges and the number of such readers.
     """
     sources = 0
     for t in range(len(offset) - 1):

@@ -80,7 +80,10 @@ class _Inference:
         )
 
     def judge_reads(self) -> None:
-        """Check reads against the version order and their own transaction, then check appends."""
+        """Mark each read that contradicts the order of versions, or its own transaction.
+
+        Also mark appends that appear in another order than their transaction made them.
+        """
         columns, writes = self._columns, self._writes
         reads = columns.offset, columns.f, columns.key
         self._run.compare_lists(
@@ -123,7 +126,10 @@ class _Inference:
         )
 
     def linked(self) -> Inferred:
-        """Build the dependency graph, and return it with the results of the earlier stages."""
+        """Build the dependency graph, and return it with everything else that was inferred.
+
+        Call ``order_versions`` and ``judge_reads`` first.
+        """
         columns = self._columns
         capacity = len(columns.values) + 2 * int(np.count_nonzero(columns.f == READ))
         edges = Edges(capacity, len(columns.index))
@@ -144,10 +150,11 @@ class _Inference:
         )
 
     def _link(self, edges: Edges) -> Fans:
-        """Add all edges except those to appends that nobody saw, which are returned as ``Fans``.
+        """Add the dependencies to ``edges``, except those that lead to appends that nobody saw.
 
-        Such appends come after every transaction that saw the longest list, and after the writer of
-        that list's last element.
+        Such an append comes after every transaction that read the longest list of its key, and
+        after the writer of that list's last element. These dependencies are many-to-many, so they
+        are returned in compact form for ``link_fans`` to add.
         """
         columns, writes = self._columns, self._writes
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)

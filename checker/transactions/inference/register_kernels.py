@@ -1,10 +1,11 @@
-"""The loops over transactions on registers; the rules of ``checker.transactions.kernels`` apply.
+"""Kernels that infer dependencies between transactions that read and write registers.
 
 No value is written twice, so the value that a read returns identifies its write. The order of two
-writes is known only if the second transaction had read what the first one wrote.
+writes is known only if the second transaction had read what the first one wrote. The conventions of
+``checker.transactions.kernels`` apply.
 
-Example: transaction 0 writes 1; transaction 1 reads 1 and writes 2; transaction 2 reads 1. So 0
-comes before 1 (wr, ww) and before 2 (wr), and 2 before 1 (rw), since it missed the 2.
+Example: transaction A writes 1; B reads 1 and writes 2; C reads 1. So A comes before B (wr, ww) and
+before C (wr). C missed the 2, so it comes before B (rw).
 """
 
 from __future__ import annotations
@@ -37,9 +38,11 @@ def judge_registers(
     external: Array,
     problem: Array,
 ) -> None:
-    """Check each read by itself, and fill in ``problem``, ``external`` and ``committed``.
+    """Find the reads of registers that are wrong in any order of transactions.
 
-    A transaction is marked as committed if another one read its write and it did not fail.
+    ``problem`` receives what is wrong with each read, as bits such as ``GARBAGE``. ``external``
+    marks the reads of keys that the reader had not yet written. ``committed`` marks each writer
+    whose value another transaction read, unless the writer's outcome is failed.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
@@ -105,12 +108,12 @@ def link_register_reads(
     target_slot: Array,
     target_version: Array,
 ) -> tuple[int, int, int]:
-    """Add wr edges, and record the readers of each version and the versions they wrote over it.
+    """Add wr edges, and record who read each version and which versions replaced it.
 
-    A *slot* identifies a state of a register: a version's number, or ``versions + k`` for the
-    initial state of key k. Each external read is stored as a *source* (slot, reader). If a reader
-    later writes the key, a *target* (slot, new version) is stored, even if the reader had also
-    written the key before the read. Return the numbers of edges, sources and targets.
+    A *slot* is a version's number, or ``versions + k`` for the initial state of key k. The
+    ``source_*`` arrays get (slot, reader) for each read that precedes the reader's own writes to
+    the key. The ``target_*`` arrays get (slot, new version) if a reader then overwrote what it
+    read. Return the numbers of edges, of source pairs and of target pairs.
     """
     edges = 0
     sources = 0

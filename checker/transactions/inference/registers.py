@@ -1,10 +1,10 @@
 """Infer the dependencies between transactions that read and write registers.
 
 Each value is written once, so the value that a read returns identifies its write. Two things are
-known about the order of a key's versions: the initial state comes first, and what a transaction
-writes follows what it had read of that key. (Otherwise there would be a cycle of wr and ww, so this
-holds at read committed and above.) ``KeyAssumptions`` add the order in which one process, or all
-processes, saw the versions.
+known about the order of a key's versions. The initial state comes first. And if a transaction reads
+version A and then writes version B, A comes before B; every level from read committed up forbids
+the opposite. ``KeyAssumptions`` add the order in which one process, or all processes, saw the
+versions.
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ _NO_KEYS: Final = np.empty(0, dtype=np.int32)
 
 @dataclass(frozen=True, slots=True)
 class _Successions:
-    """Pairs in the version order: ``slot[i]`` comes before ``version[i]``.
+    """Pairs of states of a register: state ``slot[i]`` is known to come before ``version[i]``.
 
-    A *slot* identifies a state of a register.  A written value's slot is its version number; the
-    slot of key ``k``'s initial state is the number of versions plus ``k``.
+    A written value is identified by its version number. The initial state of key ``k`` gets the
+    number of versions plus ``k``. A number of either sort is called a *slot*.
     """
 
     slot: Int32s
@@ -52,9 +52,10 @@ class _Successions:
 
 
 def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = None) -> Inferred:
-    """Infer the dependencies between transactions, and find reads that are wrong by themselves.
+    """Infer the dependencies between transactions, and find reads that no order could explain.
 
-    Cost: O(n log n) in the size of the columns, times the concurrency if options are set.
+    Cost: O(n log n) in the size of the history, times the concurrency if ``options`` assumes
+    anything about the keys.
     """
     run = engine(steps_of(columns))
     writes = index_writes(columns)
@@ -103,10 +104,11 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
 def _link_reads(
     columns: TxnColumns, writes: WriteIndex, external: UInt8s, edges: Edges
 ) -> tuple[tuple[Int32s, Int32s], _Successions]:
-    """Add wr edges to ``edges``; return who read each slot, and which versions replaced it.
+    """Add wr edges to ``edges``; return who read each version, and which versions replaced it.
 
-    The first result has pairs (slot, reading transaction) as two arrays. The second has pairs
-    (slot, version that a reader of the slot then wrote). ``_Successions`` defines slots.
+    The first result has pairs (version, transaction that read it) as two arrays. The second has
+    pairs (old, new) where one transaction read version old and then wrote version new. A key's
+    initial state counts as a version, numbered as in ``_Successions``.
     """
     reads = int(np.count_nonzero(columns.f == READ))
     source_slot, source_txn, target_slot, target_version = (
@@ -185,7 +187,7 @@ def _ordered(
 
 
 def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
-    """Return a mask of the entries of ``version`` that have a single, committed writer."""
+    """Return, for each of the given versions, whether it has a single, committed writer."""
     writer = inferred.writes.writer[version]
     committed = inferred.committed[inferred.writes.txn_of[writer]] == 1
     certain: Bools = (writer >= 0) & committed & (inferred.writes.repeated[version] == 0)
@@ -203,7 +205,11 @@ def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
 
 
 def _without_predecessor(inferred: Inferred, later: Int32s) -> Int32s:
-    """Return the certainly written versions whose only known predecessor is the initial state."""
+    """Return the committed versions that are known to follow only their key's initial state.
+
+    ``later`` lists the versions that already have a known predecessor. Values that were written
+    more than once are left out.
+    """
     columns, writes = inferred.columns, inferred.writes
     final = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))
     final = final[inferred.committed[writes.txn_of[final]] == 1]
@@ -223,8 +229,8 @@ def _unique_pairs(slot: Int32s, txn: Int32s) -> tuple[Int32s, Int32s]:
 def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
     """Return the keys whose version order is contradictory.
 
-    ``slots[i]`` must precede ``later[i]``. A key is returned if these pairs form a cycle on it, or
-    put a version before its initial state.
+    Version ``slots[i]`` must precede version ``later[i]``; either may be a key's initial state. A
+    key is returned if its pairs form a cycle, or if they put anything before the initial state.
     """
     versions, keys = len(columns.values), len(columns.keys)
     found, component = components(versions + keys, slots, later)
@@ -250,7 +256,10 @@ def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
 
 @dataclass(frozen=True, slots=True)
 class _Touch:
-    """The first and the last slot of one key that a transaction read or wrote."""
+    """The first and the last version of one key that a transaction read or wrote.
+
+    The key's initial state counts as a version, numbered as in ``_Successions``.
+    """
 
     txn: int
     key: int
@@ -293,10 +302,10 @@ def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
 
 
 def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
-    """Yield the pairs (earlier, later) of slots of a key whose order follows from real time.
+    """Yield the pairs (earlier, later) of versions of a key whose order follows from real time.
 
-    Slot A precedes slot B if a transaction that read or wrote A ended before one that read or wrote
-    B began. Pairs implied by other pairs are left out (transitive reduction).
+    Version A precedes version B if a transaction that read or wrote A ended before one that read or
+    wrote B began. The initial state counts as a version. Pairs implied by other pairs are left out.
     """
     invoked, completed = inferred.columns.invoked, inferred.columns.completed
     waiting: dict[int, list[_Touch]] = {}
@@ -319,10 +328,10 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
 
 
 def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successions:
-    """Return the version pairs in which two transactions overwrote each other's writes to a key.
+    """Return the pairs of versions that show two transactions overwriting each other on one key.
 
-    In such a pair, one transaction's version lies between two versions of the other transaction.
-    That is a cycle of writes, which no isolation level allows.
+    For example, the versions of x are ordered a1, b, a2, where A wrote a1 and a2, and B wrote b.
+    The pairs are then (a1, b) and (b, a2): a cycle of writes, which no isolation level allows.
     """
     writes, version_key = inferred.writes, inferred.columns.version_key
     writer = writes.writer
@@ -340,7 +349,11 @@ def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successio
 
 
 def _link_assumed(inferred: Inferred, edges: Edges, assumed: _Successions, cyclic: Int32s) -> None:
-    """Add a ww edge between the writers of each pair in ``assumed``, except on ``cyclic`` keys."""
+    """Add a ww edge for each pair (earlier, later) of versions in ``assumed``.
+
+    The edge leads from the earlier version's writer to the later one's. Keys in ``cyclic`` are
+    skipped.
+    """
     columns, writes = inferred.columns, inferred.writes
     between = (assumed.slot < len(columns.values)) & (assumed.version < len(columns.values))
     slot, later = assumed.slot[between], assumed.version[between]

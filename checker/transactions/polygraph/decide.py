@@ -31,10 +31,11 @@ class Demand:
     """The kind of order that a consistency model demands.
 
     Attributes:
-        by: The kind of order. "serial": transactions run one after another; "snapshot": each reads
-            at one moment and writes at another; "atomic": each sees all writes of the transactions
-            that it read from; "causal": the same, but transitively; "past": as "causal", but
-            processes may disagree about the order of causally unrelated writes.
+        by: The kind of order, one of five. "serial": transactions run one after another.
+            "snapshot": each reads at one moment and writes at another. "atomic": each sees all
+            writes of the transactions that it read from. "causal": each sees all writes in its
+            causal past, and all agree on one order of writes. "past": each sees its causal past,
+            but processes may order concurrent writes differently.
         without: The kinds of edges (``PROCESS``, ``REALTIME``) that the order may ignore.
         anomaly: The anomaly that is reported if there is no such order, a key of ``RULES_OUT``.
     """
@@ -60,32 +61,33 @@ DEMANDS: Final[Mapping[str, Demand]] = {
     "strong-session-serializable": Demand("serial", _SESSIONS, "no-serial-order-process"),
     "strict-serializable": Demand("serial", (), "no-serial-order-realtime"),
 }
-"""The demands of each model, weaker models first."""
+"""Maps consistency models to the kind of transaction order that each requires, weakest first."""
 
 _OF_SESSIONS: Final = implied_by("causal")
 """Causal consistency and the models it implies, such as the session guarantees.
 
-The session guarantees are checked directly only in histories of lists.
+In a history of registers, the absence of cycles does not prove these models, because the session
+guarantees are checked directly only on lists.
 """
 
 _NO_CYCLES: Final = frozenset(
     {"view-serializable", "monotonic-view", "monotonic-snapshot-read", "pram"}
 )
-"""Models that the absence of forbidden cycles is not enough to prove."""
+"""Models that a history may violate even if it has none of the cycles that they forbid."""
 
 _ANY_ORDER: Final = frozenset(
     f"{strong}read-{what}committed"
     for strong in ("", "strong-session-", "strong-")
     for what in ("", "un")
 )
-"""Models that need no search: unless a cycle rules them out, some order of writes fits them."""
+"""Models that need no search for an order: a history without a forbidden cycle satisfies them."""
 
 
 class Orders:
     """Decides whether the transactions can be ordered as a model demands, and caches the answers.
 
     Args:
-        inferred: The history.
+        inferred: The history, with what was inferred from its reads and writes.
         graph: Its dependencies, with process and realtime edges.
         budget: Time and memory limits; exceeding them gives the answer TOO_LONG or TOO_LARGE.
         lists: True if reads return lists.
@@ -170,9 +172,10 @@ class Orders:
         )
 
     def _cycles_tell(self, demand: Demand) -> bool:
-        """Return whether, in a history of lists, the cycle search alone decides ``demand``.
+        """Return whether a history of lists meets ``demand`` as soon as it has no forbidden cycle.
 
-        Only the order of appends that nobody saw is unknown. It matters only if the model forbids
+        Reads of lists reveal the order of all appends that were seen, so cycles can miss only a
+        problem with appends that nobody saw. Their order matters only if the model forbids
         concurrent writes to a key, as snapshot isolation does.
         """
         if demand.by == "snapshot":
@@ -181,7 +184,10 @@ class Orders:
         return demand.by == "serial" or PROCESS in demand.without
 
     def _cycles_tell_of(self, model: str) -> bool:
-        """Return whether cycles alone decide ``model``, which has no entry in ``DEMANDS``."""
+        """Return whether the absence of forbidden cycles proves that this history meets ``model``.
+
+        Call this only for models that are not in ``DEMANDS``.
+        """
         if model in UNTESTED | _NO_CYCLES or (model in _OF_SESSIONS and not self._lists):
             return False
         if self._lists and "update-atomic" not in implied_by(model):

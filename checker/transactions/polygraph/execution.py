@@ -1,9 +1,9 @@
-"""Look for an order that explains all reads by executing the transactions one after another.
+"""Look for an order that explains all reads, by replaying the transactions one after another.
 
-Transactions are tried in the order in which they ended. A write is blocked while some transaction
-has yet to read the key's current version. If that reader itself depends on the blocked write, there
-is a deadlock: the current version was written too early. Execution is then rolled back to before
-that version was written, and its writer must wait for the blocked write.
+Transactions are tried in the order in which they ended. A write to a key is blocked until all
+readers of the key's current version have been replayed. If such a reader must itself come after the
+blocked write, the replay is deadlocked: the current version was written too early. The replay then
+backs up to before that version, and makes its writer wait for the blocked write.
 """
 
 from __future__ import annotations
@@ -27,14 +27,15 @@ from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
 _PATIENCE: Final = 8
-"""The bias in favour of letting a blocked write wait for the current version's readers.
+"""Decides how to go on when the replay reaches a write whose predecessor still has readers left.
 
-The alternative is to roll back and run the write before that version's writer. That is done only if
-waiting would shift the write more than this many times as far in the order.
+The write can be postponed until after these readers, or moved before the write that they read. Both
+change the order in which the transactions ended. Moving it forward needs backtracking, so that is
+chosen only if postponing would pass more than this many times as many positions.
 """
 
 _ASKED_MAX: Final = 10_000
-"""The most nodes that one search for a deadlock visits."""
+"""The most graph nodes to visit when checking whether the replay of transactions is deadlocked."""
 
 
 def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run: Any) -> bool:
@@ -46,7 +47,7 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
         polygraph: The transactions.
         src, dst: The edges known so far; node ``src[i]`` must precede node ``dst[i]``.
         budget: Its deadline ends the attempt.
-        run: The kernels.
+        run: The namespace of kernel functions that ``engine`` returns.
 
     Cost: O(n), plus the work that is rolled back.
     """
@@ -80,10 +81,11 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
 
 
 def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, int]]:
-    """Return for each blocked node a pair of nodes (early, late); swapping them would unblock it.
+    """Return, for each blocked graph node, two nodes (early, late) whose swap would unblock it.
 
-    ``early`` is the start of the transaction whose write blocks the node, and ``late`` is the
-    commit of the blocked transaction. The pairs are sorted by ``rank[late] - rank[early]``.
+    A graph node is the start or commit of a transaction. ``early`` is the start of the transaction
+    whose write is in the way, and ``late`` is the commit of the blocked transaction. The pairs are
+    sorted by how many positions ``late`` lies behind ``early`` in the order of end times.
     """
     key = state.obstacle[blocked]
     own, holder, writer = plan.txn_of[blocked], state.holder[key], plan.writer[state.current[key]]
@@ -94,7 +96,7 @@ def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, 
 
 
 def _learn(plan: Executable, state: State, before: int, after: int) -> None:
-    """Record that node ``after``, which is not yet executed, must wait for node ``before``."""
+    """Add a learned edge from graph node ``before`` to the not yet executed node ``after``."""
     number = state.count[LINKS]
     state.link[number] = before, after
     state.next_after[number], state.link_after[before] = state.link_after[before], number

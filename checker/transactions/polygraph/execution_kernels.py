@@ -1,13 +1,16 @@
-"""The loops of ``execution``; the rules of ``checker.transactions.kernels`` apply.
+"""Kernels that replay transactions one after another, to find an order that explains all reads.
 
-A node is the start or the commit of a transaction. Its *rank* is its position when the transactions
-are sorted by end time. Nodes are executed in order of rank, unless a dependency or a pending read
-forces one to wait. A *link* is an edge that is added after a rollback, so that the same order is
-not tried again.
+A *node* is the start or the commit of a transaction. Its *rank* is its position when the
+transactions are sorted by end time. Nodes are executed in order of rank, unless a dependency or a
+pending read forces one to wait. A *link* is an edge that is added when the search backtracks, so
+that the same order is not tried again.
 
-Example: transaction 0 writes 1, transaction 1 writes 2, and transaction 2 reads 1; they ended in
-this order. ``advance`` executes 0 and is blocked at 1, since 2 has yet to read the 1. Called
-again, it executes 2 and then 1.
+Example: transaction A writes 1, B writes 2, and C reads 1; they ended in this order. ``advance``
+executes A and stops at B, which would overwrite the 1 before C has read it. Called again, it
+executes C and then B.
+
+The module ``execution`` drives these kernels. The conventions of ``checker.transactions.kernels``
+apply.
 """
 
 from __future__ import annotations
@@ -18,25 +21,36 @@ Array = Any
 
 BEGINS: Final = 1
 COMMITS: Final = 2
-"""Bits of ``moment``: the transaction begins, or commits, at this node."""
+"""A bit in ``Executable.moment``: this graph node is the commit of its transaction.
+
+``BEGINS`` likewise marks the start. One node can be both.
+"""
 
 CURSOR: Final = 0
 DONE: Final = 1
 BLOCKED: Final = 2
 LINKS: Final = 3
-"""The indices into ``State.count``."""
+"""The index in ``State.count`` of the number of edges learned by backtracking.
+
+The three constants above are the indices of the other counters.
+"""
 
 
 class Executable(NamedTuple):
-    """The transactions to execute; names are as in ``problem.Polygraph`` and ``problem.Accesses``.
+    """The fixed input for replaying transactions: their dependency graph, reads and writes.
+
+    A *node* of the graph is the start or the commit of a transaction, or both. A pair of arrays
+    ``x_from, x`` holds one list for each i: ``x[x_from[i] : x_from[i + 1]]``. The fields not listed
+    here are copied from ``problem.Polygraph`` and ``problem.Accesses``.
 
     Attributes:
-        after_from, after: The nodes that come after each node.
-        before_from, before: The nodes that come before each node.
-        txn_of, moment: The transaction of each node, or -1, and whether it begins or commits there.
-        rank, node_at: The place of each node in the order that is tried first, and the node at each
-            place.
-        read_from, read: The keys (not the entries) that each transaction read.
+        after_from, after: The direct successors of each node.
+        before_from, before: The direct predecessors of each node.
+        txn_of: The transaction of each node, or -1 for an auxiliary node.
+        moment: The bits ``BEGINS`` and ``COMMITS`` of each node.
+        rank, node_at: The position of each node in the order that is tried first, and the node at
+            each position.
+        read_from, read: The keys that each transaction read.
         touch_from, touch: The keys that each transaction read or wrote.
     """
 
@@ -63,7 +77,10 @@ class Executable(NamedTuple):
 
 
 class State(NamedTuple):
-    """The progress of an execution.
+    """The progress of replaying transactions in search of an order that explains all reads.
+
+    A *node* is the start or commit of a transaction. Its *rank* is its position when transactions
+    are sorted by end time. A *link* is an edge between nodes that was learned by backtracking.
 
     Attributes:
         count: Four counters. ``count[CURSOR]`` is a rank below which no node is ready. The others
@@ -103,11 +120,12 @@ class State(NamedTuple):
 
 
 def advance(plan: Executable, state: State) -> Any:
-    """Execute nodes until one is blocked; return it, or -1 if no node is ready any more.
+    """Execute graph nodes (starts and commits of transactions) until one is blocked; return it.
 
-    A node is ready once all nodes before it were executed; the lowest rank goes first. It is
-    blocked if it would replace a version that some transaction has yet to read, or if another
-    transaction has begun, but not yet committed, and writes the same key.
+    Return -1 if no node is ready. A node is ready once all its predecessors were executed; the
+    transaction that ended earliest goes first. A node is blocked if it would replace a version that
+    some transaction has yet to read, or if another transaction has begun, but not yet committed,
+    and writes the same key.
     """
     count, key, waiting, holder = state.count, plan.key, state.waiting, state.holder
     while count[CURSOR] < len(plan.node_at):
@@ -174,7 +192,7 @@ def advance(plan: Executable, state: State) -> Any:
 def circle(
     plan: Executable, state: State, u: int, most: int, asker: Array, queue: Array, found: Array
 ) -> Any:
-    """Find out whether the blocked node ``u`` is deadlocked: on a cycle of waiting nodes.
+    """Find out whether the blocked graph node ``u`` indirectly waits for itself (a deadlock).
 
     Write the blocked nodes of such a cycle into ``found`` and return how many there are.
 
@@ -227,7 +245,10 @@ def circle(
 def comes_before(
     plan: Executable, state: State, early: int, late: int, asker: Array, queue: Array
 ) -> Any:
-    """Return whether edges and links form a path from the executed node ``early`` to ``late``."""
+    """Return whether the graph has a path from node ``early`` to node ``late``.
+
+    The path may use edges learned by backtracking. ``early`` must have been replayed already.
+    """
     queue[0] = late
     asker[late] = late
     done, known = 0, 1
@@ -254,7 +275,11 @@ def comes_before(
 
 
 def last_reader(plan: Executable, state: State, u: int) -> Any:
-    """Return the highest rank among the readers that the blocked node ``u`` waits for, or 0."""
+    """Return how far the blocked write at graph node ``u`` would have to be postponed.
+
+    It waits for the remaining readers of the version that it overwrites. The result is the position
+    of the last of them when transactions are sorted by end time, or 0 if none remains.
+    """
     e = state.current[state.obstacle[u]]
     highest = 0
     for at in range(plan.reader_from[e], plan.reader_from[e + 1]):
@@ -265,7 +290,7 @@ def last_reader(plan: Executable, state: State, u: int) -> Any:
 
 
 def undo(plan: Executable, state: State, last: int) -> None:
-    """Undo the executed nodes, back to and including ``last``."""
+    """Undo the latest steps of the replay, back to and including graph node ``last``."""
     count = state.count
     u = -1
     while u != last:

@@ -1,4 +1,7 @@
-"""Explain why a few transactions have no order: neither order of two writes is possible."""
+"""Prove in words that a small set of transactions fits no order.
+
+The proof finds two writes to one key, and shows that neither can have come before the other.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ model treats start and commit as one instant."""
 
 
 class _Entry(NamedTuple):
-    """A version of a key and its writer; both are -1 for the state before all writes."""
+    """A version of a key and its writer; the initial state has version -1 and writer -1."""
 
     key: int
     version: int
@@ -34,11 +37,14 @@ class _Entry(NamedTuple):
 
 
 class _Edge(NamedTuple):
-    """An edge to the later moment ``dst``, with its reason in words.
+    """One "came before" step of a proof, which leads to ``dst``, a transaction's start or commit.
 
-    ``is_known_of`` is true for wr and process edges, which make the earlier transaction visible to
-    the later one. ``rests_on`` has the indices in ``Reasons._concluded`` of the write orders,
-    derived earlier in the proof, that justify this edge.
+    Attributes:
+        why: The reason, in words.
+        is_known_of: True if the later transaction must see the earlier one's writes, as with wr and
+            process edges.
+        rests_on: The earlier conclusions that this step needs, as indices in
+            ``Reasons._concluded``.
     """
 
     dst: Moment
@@ -49,14 +55,13 @@ class _Edge(NamedTuple):
 
 
 class _Against(NamedTuple):
-    """A reason that rules out an order of two writes: the cycle that it would close.
+    """The reason why write A cannot have come before write B: the cycle that this would close.
 
     Attributes:
-        way: One phrase for each edge of the path that contradicts the order. It is empty if a list
-            read shows the order of the two writes, or if one of them is the initial state.
-        reader: A transaction that read the supposedly earlier write, although the path shows that
-            it ran after the later one. It is -1 if the path instead leads from the supposedly later
-            writer to the earlier one.
+        way: One phrase for each edge of a path that starts at B's writer and contradicts the order.
+            It is empty if a read of a list shows B first, or if B is the initial state.
+        reader: The transaction at the end of that path, which read A although it ran after B. It is
+            -1 if the path ends at A's writer instead.
         rests_on: The indices in ``Reasons._concluded`` of the conclusions that the path uses.
         cycle: The steps of the cycle.
     """
@@ -90,7 +95,8 @@ class Reasons:
     Args:
         inferred: The history.
         words: Describes its transactions.
-        by, without: The order that is demanded, as in ``decide.Demand``.
+        by: The kind of order that the consistency model demands, such as "serial"; see ``Demand``.
+        without: The kinds of edges (``PROCESS``, ``REALTIME``) that this order may ignore.
         lists: True if reads return lists.
     """
 
@@ -105,17 +111,25 @@ class Reasons:
         self._after: dict[Moment, list[_Edge]] = {}
         self._concluded: list[_Conclusion] = []
         self.alternatives: tuple[tuple[Step, ...], ...] = ()
-        """The cycles closed by each order of the two conflicting writes; set by ``lines``."""
+        """The dependency cycles with which the proof ends; the method ``lines`` sets them.
+
+        The proof finds two writes A and B that fit in neither order: "A before B" would create one
+        cycle, and "B before A" another.
+        """
         self.keys: frozenset[int] = frozenset()
-        """The keys that occur in the proof; set by ``lines``."""
+        """The keys that the proof of "no valid order" mentions; the method ``lines`` sets them."""
         self.stale: Stale | None = None
-        """The read that completes the contradiction, if there is one; set by ``lines``."""
+        """The stale read with which the proof ends, if any; the method ``lines`` sets it."""
         self._readers: dict[_Entry, list[int]] = {}
         self._take_accesses()
         self._take_clients(without)
 
     def lines(self) -> tuple[str, ...]:
-        """Return the lines of a proof that no order exists, or () if it needs backtracking."""
+        """Return the lines of a proof that no order exists.
+
+        Return () if deduction alone finds no contradiction, so that a proof would have to try
+        cases.
+        """
         pairs = [pair for pair in combinations(self._readers, 2) if pair[0].key == pair[1].key]
         progress = True
         while progress:
@@ -205,7 +219,10 @@ class Reasons:
         )
 
     def _is_known_before(self, one: _Entry, other: _Entry) -> bool:
-        """Return whether ``one`` is the initial state, or list reads place it before ``other``."""
+        """Return whether version ``one`` is known, without any deduction, to precede ``other``.
+
+        It is if ``one`` is the initial state, or if a list that was read shows the order.
+        """
         if one.version < 0 or other.version < 0:
             return one.version < 0
         place = self._inferred.position[[one.version, other.version]]
@@ -214,10 +231,11 @@ class Reasons:
     def _way(
         self, src: Moment, dst: Moment, *, is_of_knowledge: bool = False
     ) -> tuple[_Edge, ...] | None:
-        """Return the shortest path from one moment to another, or None.
+        """Return the shortest path from ``src`` to ``dst`` (starts or commits), or None.
 
-        If ``is_of_knowledge``, use only wr and process edges (a single one for "atomic"). The flag
-        has no effect for "serial" and "snapshot".
+        If ``is_of_knowledge`` is set, the path must oblige ``dst`` to see the writes of ``src``.
+        Under serializability and snapshot isolation, any path does. Under causal consistency it may
+        have only wr and process edges, and under read atomicity only a single such edge.
         """
         limited = is_of_knowledge and self._by not in _TOTAL
         ways: dict[Moment, tuple[_Edge, ...]] = {src: ()}
@@ -235,7 +253,10 @@ class Reasons:
         return None
 
     def _conclude(self, first: _Entry, second: _Entry, otherwise: _Against) -> None:
-        """Record that ``first`` was written before ``second``, and add the edges that follow."""
+        """Record that version ``first`` precedes version ``second``, and add the implied edges.
+
+        ``otherwise`` is the reason why the opposite order is impossible.
+        """
         order = _order(first.writer, second.writer)
         rests_on = otherwise.rests_on
         if otherwise.way not in ((), (order,)):
@@ -273,7 +294,7 @@ class Reasons:
     def _contradiction(
         self, first: _Entry, second: _Entry, one: _Against, other: _Against
     ) -> Iterator[str]:
-        """Yield the reasons why neither ``first`` nor ``second`` can have come first."""
+        """Yield the proof's last lines: why two versions of a key fit in neither order."""
         if (other.reader >= 0, bool(other.way)) > (one.reader >= 0, bool(one.way)):
             first, second, one, other = second, first, other, one
         order, opposite = _order(first.writer, second.writer), _order(second.writer, first.writer)
@@ -309,7 +330,7 @@ class Reasons:
         return f"{known}. {read}, so {_name(second.writer)} wrote it last"
 
     def _reason(self, first: _Entry, second: _Entry, against: _Against) -> str:
-        """Say in one sentence why ``first`` cannot have been written before ``second``."""
+        """Say in one sentence why version ``first`` cannot precede version ``second``."""
         known = self._known(second, against)
         if against.reader < 0:
             return known
@@ -318,7 +339,11 @@ class Reasons:
         return f"{known}, yet {'it' if is_named else reader} {self._missed(first, second)}"
 
     def _known(self, second: _Entry, against: _Against) -> str:
-        """Describe the path in ``against``, which begins at the writer of ``second``."""
+        """Say how we know that the writer of version ``second`` preceded some other transaction.
+
+        ``against`` holds the steps. Example: ``T3 read y from T2 and T4 read z from T3, so T4 came
+        after T2``.
+        """
         known = listed(against.way)
         if against.reader >= 0 and len(against.way) > 1:
             known += f", so {_name(against.reader)} came after {_name(second.writer)}"
@@ -327,7 +352,7 @@ class Reasons:
     def _missed(self, first: _Entry, second: _Entry) -> str:
         """Say that a read saw ``first``, not ``second``.
 
-        Example: ``read x -> 1 from T1, not the 2 of T2``.
+        Example: ``read x -> 1 from T1, not the 2 from T2``.
         """
         read = f"read {self._words.key(first.key)}"
         if first.version < 0:
@@ -335,7 +360,7 @@ class Reasons:
         else:
             value = self._words.value(first.version)
             read += f" {'up to' if self._lists else '->'} {value} from {_name(first.writer)}"
-        return f"{read}, not the {self._words.value(second.version)} of {_name(second.writer)}"
+        return f"{read}, not the {self._words.value(second.version)} from {_name(second.writer)}"
 
 
 def _because(order: str, why: str) -> str:

@@ -1,9 +1,12 @@
 """The loops over polygraphs; the rules of ``checker.transactions.kernels`` apply.
 
-A *node* is the start or commit of a transaction, or is auxiliary. ``begin[t]`` and ``commit[t]``
-are the nodes of transaction t: two under snapshot isolation, otherwise the same. An *entry* is a
-version that was written. Entries are ascending by key; ``writer[i]`` is the transaction that wrote
-entry i, and ``reader[reader_from[i] .. reader_from[i + 1]]`` are the others that read it.
+``begin[t]`` and ``commit[t]`` are the graph nodes at which transaction t starts and commits. They
+are one and the same node, except under snapshot isolation. Further, *auxiliary* nodes only bundle
+edges.
+
+An *entry* is a version that was written; entries are sorted by key. ``writer[i]`` is the
+transaction that wrote entry i, and ``reader[reader_from[i] : reader_from[i + 1]]`` are the others
+that read it.
 
 Example: transactions 0 and 1 both wrote x, and transaction 2 read x from 0 and something else from
 1. Suppose that 0 wrote x first. Then 2 read x before 1 replaced it, so 2 comes before 1. But 1
@@ -19,7 +22,10 @@ Array = Any
 NOTHING: Final = 0
 WRITES: Final = 1
 ALL: Final = 2
-"""The values of ``ordered`` in ``deduce``: a model orders nothing, writes, or all transactions."""
+"""A value for the argument ``ordered`` of ``deduce``: all transactions must fit one order.
+
+With ``WRITES``, only the writes must fit one order. With ``NOTHING``, no common order is needed.
+"""
 
 
 def sort(start: Array, order: Array, dst: Array, degree: Array, sequence: Array) -> int:
@@ -89,7 +95,7 @@ def prune(
     dst: Array,
     edges: int,
 ) -> tuple[int, int, int]:
-    """Try to decide, for each pair p, whether entry ``first[p]`` or ``second[p]`` came first.
+    """Try to decide which of two versions of a key, ``first[p]`` or ``second[p]``, is the older.
 
     If one order would close a cycle, the other one holds: add edges to the later entry's writer
     from the writer and the readers of the earlier entry. If ``src`` has no room for these edges,
@@ -170,18 +176,19 @@ def deduce(
     known: Array,
     order: Array,
 ) -> int:
-    """Add the edges that the order of writes forces to the adjacency matrix ``order``.
+    """Deduce the order of pairs of writes, and add the resulting edges to the matrix ``order``.
 
     If one order of two writes of a key would close a cycle, the opposite order must hold. Return
     how many edges were added, or -1 if two writes fit in neither order.
 
     Args:
-        entries: The entries to look at, ascending.
+        entries: The writes to consider, as ascending indices into ``key`` and ``writer``.
         place: The index of each transaction's first row in ``order``, or -1 if it is left out.
         moments: Rows per transaction: 2 (start, commit) under snapshot isolation, otherwise 1.
-        ordered: The part that must be totally ordered: ``ALL`` transactions, ``WRITES``, or
-            ``NOTHING``.
+        ordered: Says what the consistency model requires to be in one total order: ``ALL``
+            transactions, only the ``WRITES``, or ``NOTHING``.
         known: ``known[u, v]`` is 1 if v must see u's writes; for ``ALL``, this is ``order`` itself.
+        order: ``order[u, v]`` is 1 if u comes before v.
     """
     added = 0
     for i in range(len(entries)):

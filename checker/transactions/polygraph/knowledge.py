@@ -1,10 +1,10 @@
-"""Represent which transactions each transaction knew of, and find writes that it missed.
+"""Compute whose writes each transaction must see, and what its reads then say about write order.
 
-A transaction *knows of* those whose writes must be visible to it; see ``visibility``.
+Transaction B *knows of* A if A's writes must be visible to B; see ``visibility``.
 
 There are two representations. ``Bits`` takes a bit for each pair of transactions. ``Clocks`` takes
-a number for each transaction and each chain of transactions (``visibility_kernels``), so it is
-small if few clients made many transactions. Both are computed in blocks that fit into memory.
+a vector clock for each transaction, with one number per client, so it is small if few clients made
+many transactions. Both are computed in blocks of columns that fit into memory.
 """
 
 from __future__ import annotations
@@ -24,17 +24,20 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 
 BLOCK_BYTES: Final = 2**28
-"""The memory, in bytes, that a block may take."""
+"""The visibility matrix (who must see whose writes) is computed in parts of this many bytes."""
 
 Pairs = tuple[Int32s, Int32s]
 """Pairs of transactions, as two arrays."""
 Table = NDArray[Any]
-"""A block of bits or clocks, with one row for each transaction."""
+"""Some columns of the matrix that says who must see whose writes; each transaction has a row.
+
+``Bits`` and ``Clocks`` define the two encodings.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class SessionChains:
-    """A partition of the transactions into chains: sequences in which one client could run them.
+    """The transactions grouped into *chains*: sequences that a single client could have executed.
 
     Attributes:
         count: Number of chains.
@@ -53,7 +56,11 @@ class SessionChains:
 
 
 def chains_of(inferred: Inferred, run: Any) -> SessionChains:
-    """Group the transactions into chains by process; a new process continues a finished chain."""
+    """Group the transactions into as few per-client sequences (*chains*) as is easily possible.
+
+    All transactions of a process go into one chain. A new process reuses the chain of a process
+    whose last transaction has ended, which keeps vector clocks short.
+    """
     columns = inferred.columns
     txns = len(columns.index)
     process = made_dense(columns.process)
@@ -73,14 +80,15 @@ def chains_of(inferred: Inferred, run: Any) -> SessionChains:
 
 
 class Bits:
-    """A bit matrix: bit i of row t is set if transaction ``first + i`` knew of transaction t.
+    """The causal order of transactions, as a matrix with one bit for each pair.
 
-    The matrix is computed in blocks of columns; ``first`` is the first column of a block.
+    The bit in row t and column u is set if u must see t's writes ("u knew of t"). The matrix is
+    computed in blocks of columns; ``first`` is always the first column of a block.
 
     Args:
         accesses: The reads and writes of the transactions.
-        src, dst: The edges; transaction ``dst[i]`` knew of transaction ``src[i]`` directly.
-        run: The kernels.
+        src, dst: The direct edges; transaction ``dst[i]`` must see the writes of ``src[i]``.
+        run: The namespace of kernel functions that ``engine`` returns.
 
     Attributes:
         sequence: The transactions in topological order; None if there is a cycle.
@@ -94,7 +102,7 @@ class Bits:
         self.sequence = sorted_forward(accesses.txns, self._out, dst, run)
 
     def blocks(self) -> Iterator[tuple[int, Table]]:
-        """Yield the bit matrix in blocks of columns, as (first transaction of the block, block)."""
+        """Yield the causal order in blocks of columns, as (index of first column, bits)."""
         txns = self._accesses.txns
         width = min((txns + 63) // 64, 1 + BLOCK_BYTES // txns // 8)
         for first in range(0, txns, 64 * width):
@@ -104,7 +112,11 @@ class Bits:
             yield first, reach
 
     def overwritten(self, first: int, reach: Table) -> Pairs:
-        """Return pairs (a, b) of writers of a key where a reader of b's version knew of a."""
+        """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
+
+        That follows if someone read B's value although A was in the reader's causal past. ``first``
+        and ``reach`` are one item from ``blocks``; only the readers in that block count.
+        """
         accesses = self._accesses
         return _listed(
             len(accesses.reader),
@@ -117,7 +129,10 @@ class Bits:
 
     @staticmethod
     def has(one: Int32s, other: Int32s, first: int, reach: Table) -> bool:
-        """Return whether the block ``reach`` shows that any ``other[i]`` knew of ``one[i]``."""
+        """Return whether, for any i, transaction ``one[i]`` causally precedes ``other[i]``.
+
+        ``first`` and ``reach`` are one item from ``blocks``; pairs outside that block are ignored.
+        """
         place = other - first
         within = (place >= 0) & (place < 64 * reach.shape[1])
         bits = reach[one[within], place[within] >> 6] & BIT[place[within] & 63]
@@ -125,10 +140,11 @@ class Bits:
 
 
 class Clocks:
-    """A matrix: row t, column i counts the transactions of chain ``first + i`` that t knew of.
+    """The causal order of transactions, as one vector clock for each transaction.
 
-    The rows are vector clocks over ``chains``. ``first``, the other arguments and the attributes
-    are as in ``Bits``.
+    ``chains`` groups the transactions into one sequence per client. Row t, column c counts the
+    transactions of sequence c that causally precede t. The other arguments, the attributes and the
+    methods are as in ``Bits``.
     """
 
     def __init__(
@@ -141,7 +157,7 @@ class Clocks:
         self.sequence = sorted_forward(accesses.txns, out, dst, run)
 
     def blocks(self) -> Iterator[tuple[int, Table]]:
-        """Yield the vector clocks in blocks of columns, as (first chain of the block, block)."""
+        """Yield the vector clocks in blocks of columns, as (index of first column, block)."""
         accesses, chains = self._accesses, self._chains
         width = min(chains.count, 1 + BLOCK_BYTES // accesses.txns // 4)
         for first in range(0, chains.count, width):
@@ -154,7 +170,11 @@ class Clocks:
             yield first, clock
 
     def overwritten(self, first: int, clock: Table) -> Pairs:
-        """Return pairs (a, b) of writers of a key where a reader of b's version knew of a."""
+        """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
+
+        That follows if someone read B's value although A was in the reader's causal past. ``first``
+        and ``clock`` are one item from ``blocks``; A is looked for only in that block.
+        """
         accesses, chains = self._accesses, self._chains
         by_chain = stable_order(chains.chain[accesses.writer])
         ranked = accesses.writer[by_chain[stable_order(accesses.key[by_chain])]]
@@ -170,7 +190,10 @@ class Clocks:
         )
 
     def has(self, one: Int32s, other: Int32s, first: int, clock: Table) -> bool:
-        """Return whether the block ``clock`` shows that any ``other[i]`` knew of ``one[i]``."""
+        """Return whether, for any i, transaction ``one[i]`` causally precedes ``other[i]``.
+
+        ``first`` and ``clock`` are one item from ``blocks``; pairs outside that block are ignored.
+        """
         chain = self._chains.chain[one] - first
         within = (chain >= 0) & (chain < clock.shape[1])
         known = clock[other[within], chain[within]]
@@ -178,15 +201,16 @@ class Clocks:
 
 
 def overwritten_at_once(accesses: Accesses, process: Int64s | None, run: Any) -> Pairs:
-    """Return the pairs (earlier, later) of writers of a key that read atomicity implies.
+    """Return pairs (A, B) of transactions where, under read atomicity, B must have overwritten A.
 
-    Under read atomicity, a transaction knows only of the transactions it read from directly.
+    A reader must see all writes of each transaction that it read from. So if it read something from
+    A, but read another of A's keys from B, then B wrote that key later.
 
     Args:
         accesses: The reads and writes of the transactions.
-        process: The process of each transaction, or None. If given, a transaction also knows of the
-            earlier transactions of its process.
-        run: The kernels.
+        process: The process of each transaction, or None. If given, a transaction must also see the
+            writes of the earlier transactions of its process.
+        run: The namespace of kernel functions that ``engine`` returns.
     """
     key, txns = accesses.key, accesses.txns
     sequence = np.arange(txns - 1) if process is None else stable_order(made_dense(process))

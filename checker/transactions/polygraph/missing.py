@@ -23,19 +23,25 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""An estimate of how many subsets will be checked, used to decide whether to start numba."""
+"""Roughly how many subsets of the transactions are checked to find a small counterexample.
+
+The estimate decides whether the compiled kernels are worth loading.
+"""
 
 _FOLLOWED_MAX: Final = 6
-"""The most transactions in a proof that is still easy to follow; above it, ``fewest`` retries."""
+"""A counterexample with more transactions is hard to follow, so a smaller one is searched for."""
 _PRIME: Final = 1009
 _FACTORS: Final = (541, 547, 557, 563)
-"""Each factor gives one shuffle of the transactions: sorted by ``row * factor % _PRIME``."""
+"""Seeds for retrying the search for a small counterexample with the transactions shuffled.
+
+Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PRIME``.
+"""
 
 Infer = Callable[[TxnColumns], Inferred]
 
 _EXPLAINS: Final = {
-    "atomic": "no order of writes explains what each transaction read from others",
-    "causal": "no order of writes explains what each transaction saw, directly or indirectly",
+    "atomic": "no order of writes lets every transaction see all or none of another's writes",
+    "causal": "no order of writes lets every transaction see all writes in its causal past",
     "past": "a transaction read a value that it knew to be overwritten",
     "snapshot": "no order of snapshots and commits explains all reads",
     "serial": "no order of transactions explains all reads",
@@ -53,10 +59,10 @@ def no_order(
 
     Args:
         model: A key of ``DEMANDS``.
-        inferred: The history.
-        words: Describes its transactions.
-        infer: The function that inferred its dependencies.
-        budget: Its deadline ends the search for fewer transactions.
+        inferred: The history, with what was inferred from its reads and writes.
+        words: The helper that describes transactions in text.
+        infer: The function that made ``inferred``; it is applied to subsets of the transactions.
+        budget: Limits the time spent on reducing the evidence to a few transactions.
         lists: True if reads return lists.
     """
 
@@ -89,7 +95,7 @@ def no_order(
     if demand.by == "past" and reasons.stale is not None:
         reader, key, seen, later = reasons.stale
         what = f"read {few_words.key(key)} -> {few_words.value(seen) if seen >= 0 else 'nil'}"
-        what += f", although it depends on the later write of {few_words.value(later)}"
+        what += f", although its causal past has the newer value {few_words.value(later)}"
         sentence, headline = f"T{reader + 1} {what}", f"{words.processes(rows[reader])} {what}"
     return Finding(
         kind=demand.anomaly,
@@ -105,11 +111,11 @@ def no_order(
 
 
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
-    """Return a small set of transactions for which ``fails`` is true, searching ``near`` first.
+    """Return a small set of transactions for which ``fails`` is true.
 
-    ``txns`` is the number of all transactions. The result depends on the order in which they are
-    tried. So if it has more than ``_FOLLOWED_MAX`` members, the search is repeated on a wider range
-    around ``near``, in several shuffled orders.
+    The search begins in the range ``near``; ``txns`` is the number of all transactions. Another
+    order of trying them may give a smaller set. So if the first result has more than
+    ``_FOLLOWED_MAX`` members, the search is repeated on a wider range, in several shuffled orders.
     """
     rows = min((_smallest(left, fails) for left in (near, near[::-1])), key=len)
     if len(rows) <= _FOLLOWED_MAX:
@@ -121,12 +127,12 @@ def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> 
 
 
 def _smallest(left: Sequence[int], fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
-    """Return a failing subset of ``left`` that stops failing if any one member is removed.
+    """Return a failing subset of the candidates that stops failing if any one member is removed.
 
-    ``fails`` must be monotonic: every superset of a failing set fails too. Each round bisects for
-    the shortest prefix of ``left`` that fails together with the members found so far. The last
-    element of that prefix is a new member, and the next round searches the rest of the prefix. That
-    rest is reversed, so that ``left`` shrinks fast if the members lie close together.
+    ``left`` holds the candidates. Every superset of a failing set must fail too. Each round bisects
+    for the shortest prefix of the candidates that fails together with the members found so far. The
+    last element of that prefix is a new member, and the elements before it are the next candidates.
+    They are tried backwards, because the other members are usually close to the one just found.
 
     Cost: O(log n) calls of ``fails`` for each number returned.
     """

@@ -12,7 +12,7 @@ from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
 
 
 def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: bool) -> TxnColumns:
-    """Return a history of only the transactions ``rows``, as if no others had run.
+    """Return the history reduced to the transactions listed in ``rows``, as if no others had run.
 
     Elements appended by dropped transactions are removed from the lists that were read, and
     register reads that saw a dropped write are omitted. So an order that explains the whole history

@@ -21,17 +21,19 @@ from hearsay.histories.txn_columns import OK, READ, WRITE
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Accesses:
-    """The final writes of committed transactions, and who read them.
+    """The versions that committed transactions wrote, and who read them.
+
+    Only a transaction's last write to each key counts. Such a write is called an *entry*.
 
     An extra transaction, numbered last, stands for the writer of every key's initial state.
     A pair of arrays ``x_from, x`` holds one list for each i: ``x[x_from[i] : x_from[i + 1]]``.
 
     Attributes:
         txns: Number of transactions, including the extra one.
-        writer: Shape (e,), the transaction that wrote each version (an *entry*), ascending by key.
-        key: Shape (e,), the key of each entry.
-        placed: Shape (e,), whether a read of a list reveals the entry's position. A key's other
-            entries come after its placed ones.
+        writer: The transaction that wrote each entry; entries are sorted by key.
+        key: The key of each entry.
+        placed: True for each entry whose position in its list is known, because a read saw it. The
+            other entries of that key come after these.
         reader_from, reader: The other transactions that read each entry.
         write_from, write: The entries that each transaction wrote, ascending.
         read_from, read: The entries of others that each transaction read, ascending.
@@ -58,10 +60,11 @@ class Polygraph:
     Attributes:
         nodes: Number of moments and auxiliary nodes.
         moments: Number of moments; these are the first nodes.
-        begin, commit: The nodes of each transaction: two under snapshot isolation, otherwise the
-            same.
+        begin, commit: The nodes at which each transaction starts and commits. They are one and the
+            same node, except under snapshot isolation.
         src, dst: Shape (edges,); node ``src[i]`` is known to precede node ``dst[i]``.
-        priority: The rank of each node's transaction by end time; 0 for all other nodes.
+        priority: The position of each node's transaction when sorted by end time, from 1. Auxiliary
+            nodes and the initial state have 0.
     """
 
     accesses: Accesses
@@ -118,9 +121,10 @@ def accesses_of(inferred: Inferred, *, lists: bool) -> Accesses:
 
 
 def are_chains(accesses: Accesses) -> bool:
-    """Return whether the writes of each key form a single chain, so that their order is known.
+    """Return whether reads reveal the complete order of the writes to every key.
 
-    In a chain, each writer but the first had read the version of the writer before it.
+    They do if a key's writers form a chain: B read A's value before it wrote, C read B's, and so
+    on.
     """
     keys = int(accesses.key.max(initial=0)) + 1
     beginning = accesses.writer == accesses.txns - 1
@@ -197,11 +201,11 @@ def polygraph_of(
 
 
 def _split(known: Polygraph, kind: UInt8s) -> Polygraph:
-    """Split each node u in two: it reads at node ``2 u`` and commits at node ``2 u + 1``.
+    """Split each graph node u into a start ``2 u``, where it reads, and a commit ``2 u + 1``.
 
     An rw edge says that the reader read before the writer committed. Any other dependency says that
-    the later transaction read after the earlier one had committed. Dependencies of both sorts can
-    pass through an auxiliary node, so it is split in two as well.
+    the later transaction read after the earlier one had committed. Auxiliary nodes, which only
+    bundle edges between transactions, can carry both sorts, so they are split in two as well.
     """
     on = kind == ON
     source = 2 * known.src + (kind != RW)

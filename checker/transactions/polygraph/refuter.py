@@ -19,7 +19,7 @@ TXNS_MAX: Final = 5_000
 """The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""
 
 _WIDTHS: Final = (32, 64, 128, 256, 512)
-"""The lengths of the ranges of transactions that ``narrowed`` tries."""
+"""The window sizes, in consecutive transactions, in which a violation is looked for, in turn."""
 
 _ORDERED: Final[Mapping[str, int]] = {"serial": ALL, "snapshot": ALL, "past": NOTHING}
 
@@ -30,7 +30,8 @@ class TransactionRefuter:
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
     that may decide other pairs. ``explain.Reasons`` puts the same reasoning into words.
 
-    Hundreds of subsets are checked, so dependencies are inferred only once, for the whole history.
+    The search for a small counterexample asks about hundreds of subsets of the transactions. So
+    dependencies are inferred only once, for the whole history.
     """
 
     def __init__(self, inferred: Inferred, demand: Demand) -> None:
@@ -51,7 +52,7 @@ class TransactionRefuter:
             self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
 
     def narrowed(self) -> range:
-        """Return a range of transactions that contradict the demand, or an empty range.
+        """Return a range of transactions that violate the consistency model, or an empty range.
 
         Most anomalies span few transactions, so short ranges are tried first. That is cheaper than
         beginning with the whole history, as the cost grows with the cube of a range's length.
@@ -67,9 +68,10 @@ class TransactionRefuter:
         return range(0)
 
     def refutes(self, rows: Sequence[int]) -> bool:
-        """Return True if the transactions ``rows`` (ascending) are proven to violate the demand.
+        """Return True if the given transactions alone provably violate the consistency model.
 
-        False proves nothing, since there is no backtracking.
+        ``rows`` lists them in ascending order. False proves nothing, since there is no
+        backtracking.
         """
         accesses = self._accesses
         part = np.append(np.array(rows, dtype=np.int64), accesses.txns - 1)

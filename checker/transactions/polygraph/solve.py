@@ -21,9 +21,12 @@ Words = NDArray[np.uint64]
 _PAIR_BYTES: Final = 40
 """The memory that it takes to list one pair of writes."""
 _EXECUTED_FROM: Final = 1_000
-"""``solve`` tries ``executes`` first only above this many moments; below, pruning is faster."""
+"""Above this many starts and commits, ``solve`` first tries to replay the transactions greedily.
+
+For smaller histories it is faster to deduce the order of writes right away.
+"""
 _ROOM: Final = 1024
-"""The number of spare edge slots reserved before each round of pruning, besides one per pair."""
+"""Each round of pruning has room for one new edge per undecided pair of writes, plus this many."""
 
 
 class Solution(Enum):
@@ -43,7 +46,7 @@ def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     that fails, or if there are few, order each pair of writes for which one of the two orders would
     close a cycle. Then search the orders of the remaining pairs by backtracking.
 
-    Cost: O(n log n) if execution succeeds; otherwise a bit of memory for each pair of transactions.
+    Cost: O(n log n) if execution succeeds; otherwise O(n^2) bits of memory for n transactions.
     """
     search = _Search(polygraph, budget)
     is_large = polygraph.moments > _EXECUTED_FROM
@@ -74,12 +77,15 @@ class _Search:
         self._first = self._second = np.empty(0, dtype=np.int32)
 
     def executes(self) -> bool:
-        """Return whether executing the transactions one after another finds an order."""
+        """Return whether a greedy replay finds an order of transactions that explains all reads."""
         src, dst = self._src[: self._edges], self._dst[: self._edges]
         return executes(self._polygraph, src, dst, self._budget, self._run)
 
     def run(self) -> Solution:
-        """Search for an order: guess which of two writes came first, and backtrack on a cycle."""
+        """Search for an order of transactions that explains all reads.
+
+        The search guesses which of two writes came first, and backtracks if that leads to a cycle.
+        """
         accesses, nodes = self._polygraph.accesses, self._polygraph.nodes
         bits = nodes * self._polygraph.moments
         unplaced = np.flatnonzero(~accesses.placed)
@@ -104,7 +110,7 @@ class _Search:
         return Solution.TOO_LONG
 
     def _choose(self, a: int, b: int) -> None:
-        """Assume that entry ``a`` was written before ``b``; ``_prune`` finds what follows."""
+        """Assume that version ``a`` was written before ``b``; ``_prune`` finds the consequences."""
         graph, writer = self._polygraph, self._polygraph.accesses.writer
         self._reserve(1)
         self._src[self._edges] = graph.commit[writer[a]]
@@ -145,7 +151,10 @@ class _Search:
                 return True
 
     def _closed(self) -> Words | None:
-        """Return the transitive closure, a row of bits per node, or None if there is a cycle."""
+        """Return which graph nodes can reach which, or None if the edges so far form a cycle.
+
+        Bit v of row u is set if a path leads from u to v.
+        """
         nodes = self._polygraph.nodes
         src, dst = self._src[: self._edges], self._dst[: self._edges]
         out = adjacency(nodes, src, self._run)

@@ -34,7 +34,10 @@ from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.checker.transactions.polygraph.solve import Solution, sorted_forward
 
 CHAINED_FROM: Final = 32
-"""Clocks are used if chains have more transactions than this on average: they are then smaller."""
+"""The average number of transactions per client from which causality is kept in vector clocks.
+
+A clock takes 32 bits per client, and the alternative (``Bits``) one bit per transaction.
+"""
 
 
 def knows_no_better(
@@ -50,15 +53,16 @@ def knows_no_better(
 ) -> Solution:
     """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
 
-    If a transaction knew of write A of a key but read write B, then B came after A. If
-    ``converges`` is true, these orderings and the edges of ``polygraph`` must form no cycle.
-    Otherwise it is enough that the writer of A did not know of the writer of B.
+    A transaction *knows of* another if it must see the other's writes. Suppose that it knew of A,
+    but read one of A's keys from B. Then B must have overwritten A. If ``converges`` is true, all
+    these orderings and the edges of ``polygraph`` must form no cycle. Otherwise the read is wrong
+    only if A knew of B, which makes B's value the older one.
 
     Args:
         polygraph: The reads, writes and known order; it must have been built without rw edges.
         graph: The dependencies; only the process and wr edges are used.
         inferred: The history; only the processes and times of its transactions are used.
-        budget: Its deadline ends the work.
+        budget: Limits the time; at the deadline the result is ``TOO_LONG``.
         causal: True if "knows of" is transitive.
         sessions: True if a transaction knows of the earlier ones of its process.
         converges: True if all processes must agree on one order of the writes.
@@ -101,10 +105,11 @@ def _judged(
     *,
     converges: bool,
 ) -> Solution:
-    """Return ``ORDER`` if no transaction missed a write that ``known`` says it must see.
+    """Decide whether every transaction saw the writes in its causal past, which ``known`` holds.
 
-    If ``converges``, one order of all writes must also respect the pairs (earlier, later) of
-    transactions in ``assumed``.
+    Return ``ORDER`` if so, ``NO_ORDER`` if not, or ``TOO_LONG`` if time runs out. If ``converges``
+    is true, all processes must also agree on one order of writes. That order must respect
+    ``assumed``, which lists further pairs (earlier, later) of transactions.
     """
     if known.sequence is None:
         return Solution.NO_ORDER
@@ -128,7 +133,7 @@ def _judged(
 
 
 def _fit(polygraph: Polygraph, pairs: list[Pairs], run: Any) -> Solution:
-    """Return ``ORDER`` if the edges of ``polygraph`` plus those in ``pairs`` form no cycle."""
+    """Return ``NO_ORDER`` if ``polygraph`` plus the edges ``pairs`` has a cycle, else ``ORDER``."""
     src, dst = _joined([(polygraph.src, polygraph.dst), *pairs])
     out = adjacency(polygraph.nodes, src, run)
     fits = sorted_forward(polygraph.nodes, out, dst, run) is not None

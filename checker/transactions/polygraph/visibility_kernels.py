@@ -1,15 +1,15 @@
-"""The loops that find writes which a transaction knew of but did not read.
+"""Kernels that deduce the order of writes from what each transaction was obliged to see.
 
-The rules of ``checker.transactions.kernels`` apply, and ``polygraph.kernels`` defines *entries*.
-A transaction *knows of* those whose writes it must see. The ``overwritten_*`` kernels find pairs
-(earlier, later) of writers of a key: some transaction knew of the first but read from the second.
+A transaction *knows of* those whose writes it must see. If it knew of A, but read one of A's keys
+from B, then B must have overwritten A. The ``overwritten_*`` kernels find such pairs (A, B). The
+conventions of ``checker.transactions.kernels`` apply.
 
 Knowledge is kept as *clocks* if few clients made the transactions. The transactions of a client
 form a *chain*, in which each knows of those before it. So one number for each chain says which of
 its transactions are known.
 
-Example: transactions 0 and 1 are the first two of chain 0, transaction 2 is the first of chain 1,
-and read from transaction 0:
+Example: one client ran transactions 0 and 1 (chain 0). Another ran transaction 2 (chain 1), which
+read from transaction 0.
 
     chain    0 0 1
     place    1 2 1
@@ -36,16 +36,17 @@ def link_chains(
     place: Array,
     previous: Array,
 ) -> int:
-    """Put the transactions of each process into one chain; return how many chains there are.
+    """Group the transactions into one sequence (*chain*) per client; return the number of chains.
 
-    A new process may take over the chain of a process whose last transaction has already ended, as
-    happens when a client gets a new process after a crash.
+    All transactions of a process go into the same chain. A new process may take over the chain of a
+    process whose last transaction has already ended, as when a client gets a new process after a
+    crash.
 
     Args:
         last: The last transaction of each process.
         by_end: All transactions, ascending by ``ended``.
-        chain_of, latest: The chain of each process, and the latest transaction of each chain; must
-            hold -1.
+        chain_of, latest: Scratch space for the chain of each process and the latest transaction of
+            each chain; the caller fills both with -1.
         spare: Scratch space for the chains of finished processes.
         chain, place, previous: Outputs for each transaction: its chain, its position in the chain
             (from 1), and its predecessor in the chain or -1.
@@ -87,11 +88,14 @@ def advance_clocks(
     first: int,
     clock: Array,
 ) -> None:
-    """Note in ``clock[t, i]`` how many transactions of chain ``first + i`` transaction t knows of.
+    """Compute the vector clock of each transaction.
+
+    A *chain* is the sequence of one client's transactions. ``clock[t, i]`` is set to the number of
+    transactions in chain ``first + i`` that causally precede transaction t.
 
     Args:
-        sequence: All transactions, each after those that it knows of.
-        clock: Zeros. The last row is that of the initial state, which knows of nobody.
+        sequence: All transactions, each after its causal predecessors.
+        clock: Must be filled with zeros. The last row stands for the initial state, and stays zero.
     """
     width = clock.shape[1]
     for t in sequence:
@@ -121,16 +125,16 @@ def overwritten_by_clock(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find pairs (earlier, later) of writers of a key whose order follows from the reads.
+    """Find pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-    For each version and each chain, take the latest writer of the key that any reader of the
-    version knew of. Pair it with the version's writer, unless that writer already knew of it. All
-    other pairs follow by transitivity. Return the number of pairs; those that do not fit into
-    ``src`` and ``dst`` are only counted.
+    That follows if someone read B's value although A was in the reader's causal past. Of each
+    client's transactions (its *chain*), only the latest such A is paired with B, and only if A is
+    not already in B's causal past. All other pairs follow by transitivity. Return the number of
+    pairs; those that do not fit into ``src`` and ``dst`` are only counted.
 
     Args:
-        ranked, chain, place: The writers of all entries with their chains and places, ascending by
-            key, chain and place.
+        ranked, chain, place: The writer of each version, its chain, and its position in that chain;
+            sorted by key, chain and position.
         first, clock: As in ``advance_clocks``.
         runs: Scratch space, one number per chain plus one.
         missed: Scratch space for one row of ``clock``.
@@ -188,14 +192,14 @@ def overwritten_by_bits(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find pairs (earlier, later) of writers of a key whose order follows from the reads.
+    """Find pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-    A pair (a, b) is found if some transaction knew of a but read b's version. Return how many pairs
-    there are; those that do not fit into ``src`` are only counted.
+    That follows if someone read B's value although A was in the reader's causal past. Return the
+    number of pairs; those that do not fit into ``src`` and ``dst`` are only counted.
 
     Args:
-        first, bit, reach: As in ``close``; ``reach[t]`` marks the transactions that know of t.
-        stamp: Scratch space, one number per entry; must hold -1.
+        first, bit, reach: As in ``close``; ``reach[t]`` marks the causal successors of t.
+        stamp: Scratch space, one number per written version; must be filled with -1.
     """
     edges = 0
     begin = 0
@@ -236,11 +240,12 @@ def overwritten_at_once(
     src: Array,
     dst: Array,
 ) -> int:
-    """Find pairs (earlier, later) of writers of a key, for knowledge that is not transitive.
+    """Find pairs (A, B) of transactions where, under read atomicity, B must have overwritten A.
 
-    A transaction knows of those that it read from. If ``latest`` is not empty, it also knows of the
-    earlier transactions of its session; among these, only the latest writer of each key is used.
-    Return how many pairs there are; those that do not fit into ``src`` are only counted.
+    That follows if a reader had to see A's writes, but read one of A's keys from B. A reader must
+    see the writes of those that it read from directly. If ``latest`` is not empty, it must also see
+    those of its own session; there, only the latest writer of each key is used. Return the number
+    of pairs; those that do not fit into ``src`` are only counted.
 
     Args:
         source, read_from, read_key: The writers and keys that each transaction read from, ascending

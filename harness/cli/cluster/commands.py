@@ -23,7 +23,7 @@ ClusterConfiguration = Annotated[
 ]
 ClusterData = Annotated[Path, typer.Option(help="Directory for the cluster's data and logs.")]
 Rebuild = Annotated[
-    bool, typer.Option("--rebuild", help="Rebuild lost or damaged nodes from the others.")
+    bool, typer.Option("--rebuild", help="Restore a node's lost or damaged data from other nodes.")
 ]
 CLUSTER_DATA = Path("cluster-data")
 

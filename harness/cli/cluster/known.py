@@ -35,9 +35,10 @@ def known_cluster(configuration: Path | None, data: Path) -> Configuration:
 
 
 def secured(known: Configuration, *newcomers: str) -> Security | None:
-    """Create missing certificates, including for the nodes ``newcomers``, if TLS is on.
+    """Create the missing TLS certificates, and return the TLS settings for clients.
 
-    Return the clients' TLS settings, or ``None`` if the cluster does not use TLS.
+    ``newcomers`` names nodes that need a certificate but are not yet in the configuration. Return
+    ``None`` if the cluster does not use TLS.
     """
     if known.tls is None:
         return None

@@ -108,8 +108,8 @@ def _newcomer(
 ) -> NodeSpec:
     """Return the ``NodeSpec`` for starting ``node``, which is being added to the cluster.
 
-    A node that ran before keeps its addresses.  A new node uses those in the configuration
-    ``known``, and falls back to ``address`` and ``metrics``.  It serves metrics only if the
+    A node that ran before keeps its addresses. A new node gets those that the cluster's
+    configuration lists for it, or else ``address`` and ``metrics``. It serves metrics only if the
     configuration has metrics addresses.
     """
     earlier = data / node / FILE_NAME
@@ -173,8 +173,8 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
             await asyncio.wait((voter, stopped), return_when=asyncio.FIRST_COMPLETED)
             if voter.done():
                 console.print(
-                    f"{spec.id}  is a voter now  (Ctrl-C stops it; it stays a member until it is"
-                    " removed)"
+                    f"{spec.id}  is a voter now  (Ctrl-C stops the node, but does not remove it"
+                    " from the cluster)"
                 )
             voter.cancel()
         await stopped

@@ -132,8 +132,8 @@ async def _ask(connections: Connections, node: NodeId, request: RequestId) -> St
 def status_table(statuses: Statuses) -> Table:
     """Return a table with one row for each node.
 
-    A node's lag is the last index of the longest log minus the node's applied index.  Learners and
-    removed nodes are marked according to the membership known to the node with the newest log.
+    A node's lag is the last index of the longest log minus the node's applied index. Learners and
+    removed nodes are marked as such. The node with the newest log decides who they are.
     """
     # Without a box ten columns fit into 80 characters.
     table = Table(box=None, padding=(0, 2, 0, 0))

@@ -127,7 +127,7 @@ def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool
 def _secure(known: Configuration) -> None:
     """Make the certificates that are missing, and say where they are."""
     if known.tls is not None:
-        new = "" if known.tls.exists() else "  (new; other machines need a copy of these)"
+        new = "" if known.tls.exists() else "  (new; copy this directory to the other machines)"
         secured(known)
         Terminal().print(f"certificates  {known.tls}{new}")
 
@@ -200,9 +200,10 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
     """Return whether no node has run yet.
 
     Raises:
-        BadInput: Some nodes have run, others have no data, and ``rebuild`` is not set: those
-            without data may have voted and would not know it (PROTOCOL rule 12).  Or ``rebuild``
-            is set and no node has data: an empty cluster would take the place of the old one.
+        BadInput: Only some nodes have data, and ``rebuild`` is not set. The others may have
+            forgotten their votes (PROTOCOL rule 12).
+        BadInput: No node has data, and ``rebuild`` is set. An empty cluster would silently replace
+            the old one.
     """
     ran = {node: (data / node / IDENTITY).exists() for node in nodes}
     lost = [node for node, has_run in ran.items() if not has_run]

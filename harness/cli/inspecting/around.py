@@ -13,8 +13,8 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 
 FAILURE: Final = "failure"
-AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' shows everything."
-"""The last line of a listing that was narrowed to the failure by default."""
+AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' shows the whole run."
+"""The note printed below a listing that, for lack of filters, shows only the time of failure."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,7 +26,7 @@ class Part:
     ops: frozenset[int]
 
     def shows(self, op: Op) -> bool:
-        """Return whether ``op`` is one of ``ops``, or overlaps the window."""
+        """Return whether ``op`` is highlighted, or overlaps the time from ``begin`` to ``end``."""
         ended = op.invoked if op.completed == FOREVER else op.completed
         return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
 
@@ -58,14 +58,17 @@ def part_around(
         culprit = last if first.culprit is None else first.culprit
         return _part(history, ops, culprit, visible_at(first, history), within_ms)
     if around == FAILURE:
-        raise BadInput("--around: no failure is known; 'hearsay check' looks for one")
+        raise BadInput("--around: no failure is known in this run; 'hearsay check' looks for one")
     return None
 
 
 def _part(
     history: History, ops: frozenset[int], op: int | None, at: int | None, within_ms: float
 ) -> Part | None:
-    """Return the window that covers operation ``op`` and time ``at``; ``None`` without either."""
+    """Return the time window that covers operation ``op`` and time ``at``, plus a margin.
+
+    Either may be ``None``. If both are, return ``None``.
+    """
     times = [] if at is None else [at]
     if op is not None:
         times += [history.op(op).invoked, _end(history, op)]

@@ -76,8 +76,9 @@ class FileOptions:
         format: One of ``FORMATS``; ``None`` means that it is detected.
         renamed: Names of functions in the file, each with the name that it stands for.
         draw: The directory for pictures of dependency cycles.
-        report: The command line to show in the report; empty if no report was requested.
-        explain: The command that prints the whole explanation; if empty, this command does.
+        report: The command line as typed, which the HTML report quotes; "" means "write no report".
+        explain: The ``hearsay explain`` command to suggest when the output is cut to one screen; ""
+            means "print everything".
         typed: The names of all options that were typed.
     """
 
@@ -93,8 +94,8 @@ class FileOptions:
         """Raise ``BadInput`` if an option for files was typed; call this for non-file targets."""
         if foreign := [option for option in self.typed if option not in OPTIONS_FOR_RUNS]:
             raise BadInput(
-                f"{foreign[0]}: needs a file, and there is no file {target}; a run is judged by its"
-                " stored options; to use other options, check the run's journal.jsonl as a file"
+                f"{foreign[0]}: works only for history files, and {target} is not a file; to judge"
+                " a run with other options than its own, give the path of its journal.jsonl"
             )
 
 
@@ -139,7 +140,7 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
         if reading.torn is not None:
             print_error(f"warning: {path}: {reading.torn}")
         if renamed.unused:
-            raise BadInput(f"--rename: {path} has no function {min(renamed.unused)!r}")
+            raise BadInput(f"--rename: no operation in {path} is named {min(renamed.unused)!r}")
         _require_fitting(path, reading.history, question)
         history = question.begun(reading.history)
         wait.judging(len(history.ops))
@@ -201,7 +202,7 @@ def _require_fitting(path: Path, history: History, question: Question) -> None:
                 for name, form in FORMS.items()
                 if all(form.vocabulary.knows(each.call) for each in firsts)
             ]
-            fit = f"; these calls fit {', '.join(fitting)}" if fitting else ""
+            fit = f"; the file's calls fit the models {', '.join(fitting)}" if fitting else ""
             raise BadInput(
                 f"{path}: op {op.index} is {call!r}, which is not a register call: name a model "
                 f"with --model, or a workload with --workload{fit}"
@@ -233,11 +234,14 @@ def _verdicts(
 
 
 def _only_initial(history: History, question: Question) -> str:
-    """Return why there is nothing to check beyond the initial values; "" if there is something."""
+    """Return a message if the reads saw nothing but initial values, so that no check is possible.
+
+    Otherwise return "".
+    """
     if not history.observations():
         return "no operation saw anything, except for the contents that --initial gives"
     if question.is_initial_seen and tells_only_beginning(history):
-        return "--initial unknown accepts what was read first, and nothing was read again"
+        return "--initial unknown takes each key's first read on trust, and no key was read again"
     return ""
 
 
@@ -263,7 +267,11 @@ def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], exp
 def _remarks(
     verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_told: bool
 ) -> list[str]:
-    """Return hints about what may have misled the checkers; none if the verdict is valid."""
+    """Return hints at possible false alarms: unknown initial values, or doubtful times in the file.
+
+    A valid verdict gets no hints. ``is_beginning_told`` is true if the initial values are not in
+    doubt, for example because the user gave ``--initial``.
+    """
     if isinstance(combine(verdicts.values()), Valid):
         return []
     hint = "" if is_beginning_told else _beginning_hint(reading.history)
@@ -278,7 +286,7 @@ def _beginning_hint(history: History) -> str:
     key, value = next(iter(seen.items()))
     return (
         f"{describe_key(key)} was read as {describe_value(value)} before any operation changed it. "
-        f"If it held that from the start, add --initial {describe_value(value)}, or --initial "
+        f"If that was its initial value, add --initial {describe_value(value)}, or --initial "
         "unknown to accept whatever was read first."
     )
 
@@ -286,7 +294,8 @@ def _beginning_hint(history: History) -> str:
 def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
     """Return whether the history has transactions, and none read a value that nobody wrote.
 
-    This relies on the verdicts, because many files do not list transactions in order of time.
+    If so, the user needs no hint about ``--initial``. Looking for a read that precedes its write
+    would give false hints here, because many files do not list transactions in order of time.
     """
     return _is_of_transactions(question) and not any(
         anomaly.kind == "garbage-read"

@@ -110,7 +110,7 @@ def check(
 
 
 def _typed(context: typer.Context) -> tuple[str, ...]:
-    """Return the options that the user typed, including those given their default value."""
+    """Return the options that the user typed, even if the typed value equals the default."""
     return tuple(
         parameter.opts[0]
         for parameter in context.command.params
@@ -187,7 +187,8 @@ def log(
     only: Annotated[
         list[str] | None,
         typer.Option(
-            help="Show only this source: operations, faults, run, trace or log.",
+            help="Show only this kind of line: operations, faults, run (other events of the run), "
+            "trace (the nodes' traces) or log (the nodes' log files).",
             autocompletion=one_of("harness.run.log:SOURCES"),
         ),
     ] = None,

@@ -26,7 +26,10 @@ from hearsay.harness.wall_clock import deadline_after
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 
 CHECK_SECONDS: Final = 60.0
-"""The time limit for checking a run for ShiViz, whose export keeps the messages near violations."""
+"""The time limit for the check that precedes an export to ShiViz.
+
+The export includes only some messages, and needs the check to pick those sent near a violation.
+"""
 
 STANDARD_OUTPUT: Final = "-"
 

@@ -61,7 +61,7 @@ class LogSelection:
 
 
 def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
-    """Print the selected lines.  Return 0, because nothing is judged."""
+    """Print the selected lines of a run's log; the exit code is 0 whatever the run's verdict."""
     wanted.check()
     run = RunStore(store).find(name)
     log = read_run_log(run)

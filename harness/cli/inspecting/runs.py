@@ -207,8 +207,8 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
             )
     if spared[NOT_JUDGED]:
         print(
-            f"Runs that were not judged ({spared[NOT_JUDGED]}) may be under way; they can be"
-            " deleted when their files have not changed for a day."
+            f"Runs that were not judged ({spared[NOT_JUDGED]}) may be under way; --prune deletes"
+            " them only after their files have not changed for a day."
         )
     return ExitCode.VALID
 

@@ -61,7 +61,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     console = Terminal()
     console.print(f"{run.path}", style="bold")
     console.print(record.command)
-    console.print(f"started {record.started}, code {record.commit or 'unknown'}", style="dim")
+    console.print(f"started {record.started}, git commit {record.commit or 'unknown'}", style="dim")
     if verdict is None:
         console.print("Not judged yet.", style="yellow")
     else:

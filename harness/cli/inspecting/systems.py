@@ -43,7 +43,8 @@ class About:
 def about(name: str) -> About:
     """Read the description of a system that comes with Hearsay.
 
-    This does not import the file, as its driver may not be installed.
+    The system's Python file is parsed, not imported, because the database's client library may not
+    be installed.
 
     Raises:
         BadInput: No system has that name.

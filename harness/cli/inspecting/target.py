@@ -9,9 +9,10 @@ from hearsay.histories.formats.source import file_of
 
 
 def history_file(target: str, store: Path) -> Path | None:
-    """Return the history file that ``target`` names, or ``None`` if it must be a run.
+    """Return the history file that ``target`` names, or ``None`` to treat ``target`` as a run.
 
-    A directory means the history in it, unless it is a run, or the store has a run of that name.
+    A directory counts as a run if it has a ``run.json``, or if the store has a run of that name.
+    For any other directory, the history file inside it is returned.
 
     Raises:
         BadInput: ``target`` has the suffix of a file, and does not exist.

@@ -126,7 +126,8 @@ def _conclude(
 ) -> Summary:
     """Write the HTML page, the JUnit file and ``summary.json``; return the summary.
 
-    ``summary.json`` is written last, because it can mark the campaign as finished.
+    ``summary.json`` is written last, because a later start reads it to tell whether the campaign
+    has finished.
     """
     summary = summarize(
         directory.name,
@@ -226,7 +227,7 @@ class _Screen:
             style=COLOURS.get(ran.verdict, "magenta"),
         )
         if failing == SHOWN_MAX:
-            self._console.print("... the page will list all further failures", style="dim")
+            self._console.print("... the campaign's page will list further failures", style="dim")
 
 
 def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> None:
@@ -263,7 +264,7 @@ def _group_lines(group: FailureGroup) -> list[str]:
 def fitted(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
     """Cut ``groups`` (from ``_group_lines``) to fit in ``rows_max`` terminal rows.
 
-    First drop the shrunk steps of all groups, then drop whole groups from the end.
+    First drop the lines that describe each group's shrunk run, then drop whole groups from the end.
     """
     short = [[title, in_rows(said, 2, width), command] for title, said, *_, command in groups]
     shown, count = groups, len(groups)

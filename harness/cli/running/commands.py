@@ -34,7 +34,7 @@ def run(
         str,
         typer.Option(
             help="Strategy that chooses the seeds of repeated runs: random (consecutive seeds);"
-            " coverage (prefers faults that are untried, or led to rare states).",
+            " coverage (seeds whose faults are untried, or have led to rare states).",
             autocompletion=one_of("harness.exploration.live_explorers:LIVE_EXPLORERS"),
         ),
     ] = "random",
@@ -97,8 +97,8 @@ def simulate(
 ) -> None:
     """Run many simulated clusters, and check what clients saw.
 
-    Each seed is one run in virtual time, with the same nodes, clients and faults as a live run.
-    The same seed gives the same run again.
+    Each seed is one run in virtual time, with the same code for nodes, clients and faults as a live
+    run. The same seed gives the same run again.
     """
     from hearsay.harness.cli.planted_bug import list_bugs
     from hearsay.harness.cli.running.simulate import SimulateOptions, run_seeds
@@ -182,13 +182,13 @@ def explore(
         typer.Option(help="Number of nodes; default: 3, or as many as the bug needs."),
     ] = None,
     entries: Annotated[
-        int, typer.Option(help="Number of client entries that the logs may hold at a time.")
+        int, typer.Option(help="Number of client writes that all logs together may hold.")
     ] = 2,
     terms: Annotated[int, typer.Option(help="Last term for which a node may campaign.")] = 3,
     crashes: Annotated[
         int,
         typer.Option(
-            help="Check at every step that a crash would lose no written data: 1 on, 0 off."
+            help="Check at every step that a crash would lose no written data (0 turns this off)."
         ),
     ] = 1,
     bug: Annotated[
@@ -201,7 +201,10 @@ def explore(
     time: Annotated[float, typer.Option(help="Stop after this many seconds.")] = 600.0,
     states: Annotated[int, typer.Option(help="Stop after this many states.")] = 5_000_000,
     replay: Annotated[
-        str | None, typer.Option(metavar="STEPS", help="Follow only these steps, and show them.")
+        str | None,
+        typer.Option(
+            metavar="STEPS", help="Do not search, but show one schedule that a search has printed."
+        ),
     ] = None,
 ) -> None:
     """Try all schedules of a small cluster.
@@ -280,7 +283,7 @@ def replay(
         typer.Option(
             metavar="SEEDS",
             help="Range of seeds, A..B, or one seed: each decides how the run goes on after "
-            "--until. [0..99]",
+            "--until. [default: 0..99]",
         ),
     ] = None,
     jobs: JobsOption = 0,
@@ -288,8 +291,8 @@ def replay(
 ) -> None:
     """Run a stored run again.
 
-    A simulated run is repeated exactly. For a live run, only the plan is repeated: the same calls
-    and faults, but with new timing.
+    A simulated run is repeated exactly. A live run is repeated with the same calls and faults, but
+    with new timing.
 
     --until lets a simulated run go on differently from that moment, once for each seed: with the
     same planned faults, but other calls, delays, losses, elections and fault targets. That shows
@@ -318,10 +321,10 @@ def shrink(
     runs: Annotated[int, typer.Option(help="Stop after this many simulated runs.")] = 10_000,
     store: StoreOption = STORE,
 ) -> None:
-    """Find the fewest steps with which a run still fails.
+    """Find the fewest calls and faults with which a run still fails.
 
-    The steps are stored as a new run, together with a regression test. For a live run, similar
-    simulated runs are tried until one fails in the same way.
+    They are stored as a new run, together with a regression test. For a live run, similar simulated
+    runs are tried until one fails in the same way.
     """
     from hearsay.harness.cli.running.shrink import ShrinkOptions, shrink_run
 

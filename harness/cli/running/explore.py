@@ -43,7 +43,7 @@ class ExploreOptions:
     replay: str | None
 
     def scope(self) -> Scope:
-        """Return what to explore; raise ``BadInput`` if no bug has that name."""
+        """Return the bounds of the search; raise ``BadInput`` if ``--bug`` names no known bug."""
         if self.bug is not None and self.bug not in CATALOGUE:
             raise BadInput(f"--bug: {not_a_bug(self.bug, CATALOGUE)}")
         mutant = None if self.bug is None else CATALOGUE[self.bug]
@@ -103,9 +103,9 @@ def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
 
     ``is_full`` says whether the search reached its limit of states.
     """
-    seen = f"{explored.states:,} states, {explored.conversations:,} different conversations"
+    seen = f"{explored.states:,} states, {explored.conversations:,} different message exchanges"
     if explored.complete:
-        note = f"complete: {seen}; every state can be reached in {explored.steps} steps"
+        note = f"complete search: {seen}; no state needs more than {explored.steps} steps"
         return Valid(Observations(used=explored.states, what="states"), note)
     cause = Cause.MEMORY_LIMIT if is_full else Cause.TIME_LIMIT
     return Inconclusive(cause, f"complete only up to {counted(explored.steps, 'step')}: {seen}")
@@ -119,7 +119,7 @@ def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
     console.print(f"No shorter schedule breaks a rule. The search saw {explored.states:,} states.")
     broken = _follow(console, scope, explored.schedule)
     if broken:
-        console.print(f"The checkers of traces and answers confirm it: {', '.join(broken)}")
+        console.print(f"The trace and history checkers confirm the violation: {', '.join(broken)}")
     words = ["hearsay", "explore", "--nodes", str(scope.nodes)]
     words += [] if scope.mutant is None else ["--bug", scope.mutant.name]
     console.print(f"again   {shlex.join([*words, '--replay', written(explored.schedule)])}")

@@ -64,7 +64,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     """Return the plan of ``run``; warn if simulating it no longer reproduces the journal.
 
     Raises:
-        BadInput: The run is a live one, or over before ``until_s``.
+        BadInput: The run is not simulated, or it ends before ``until_s`` seconds.
     """
     if run.read_record().world is None:
         command = f"hearsay replay {run.path.name} --simulated"
@@ -80,7 +80,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
         )
     if read_journal(run.journal).events != tuple(again.events):
         console.print(
-            f"{run.path.name} is no longer the same run: the code has changed since.",
+            f"{run.path.name} no longer replays exactly: the code has changed since it was made.",
             style="yellow",
         )
     return plan

@@ -55,7 +55,8 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
         console.print(f"The journal is identical to that of {first.path.name}.")
     else:
         console.print(
-            f"The journal differs from that of {first.path.name}: the code has changed since.",
+            f"The journal differs from that of {first.path.name}: the code has changed"
+            " since that run.",
             style="yellow",
         )
     return code

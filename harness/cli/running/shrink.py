@@ -51,7 +51,7 @@ class ShrinkOptions:
 
 
 def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -> ExitCode:
-    """Store a new run that fails with fewer steps, and return its exit code."""
+    """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
     console = Terminal()
     runs = RunStore(store)
     first = runs.find(chosen.run)
@@ -142,7 +142,10 @@ def _wanted(
 
 
 def _search(shrinking: Shrinking) -> str:
-    """Run the shrinker; return how it ended: "done", "budget spent" or "interrupted"."""
+    """Run the shrinker; return how it ended: "done", "budget spent" or "interrupted".
+
+    The budget is given by the options ``--seconds`` and ``--runs``.
+    """
     try:
         shrinking.search()
     except Spent:

@@ -56,7 +56,7 @@ from hearsay.histories.quantities import counted
 
 CHECK_SECONDS: Final = 60.0
 TOLD_FROM: Final = 1_000
-"""The number of seeds from which progress is printed even if the output is not a terminal."""
+"""If there are at least this many seeds, progress is printed even to a file or a pipe."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,7 +120,7 @@ class SeedTotals:
     """Totals over all seeds so far.
 
     ``first`` maps each abstract state to the lowest of the seeds that visited it.  ``invalid`` is
-    the result of the lowest invalid seed.
+    the invalid run with the lowest seed.
     """
 
     seeds: list[int] = field(default_factory=list)
@@ -157,7 +157,11 @@ class SeedTotals:
         return ", ".join(f"{number:,} {verdict}" for verdict, number in self.verdicts.items())
 
     def discoveries(self) -> tuple[int, int]:
-        """Return the size of the last tenth of the seeds, and how many states only it visited."""
+        """Measure whether more seeds still find new abstract states.
+
+        Take the highest 10% of the seeds. Return their number, and the number of states that they
+        visited but no lower seed did.
+        """
         last = sorted(self.seeds)[-max(1, len(self.seeds) // 10) :]
         return len(last), sum(seed >= last[0] for seed in self.first.values())
 
@@ -176,9 +180,9 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
         with Crew(partial(_judge, chosen, store, arguments), jobs) as crew:
 
             def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, JudgedSeed]]:
-                """Run the trials on all processes, until ``failures_max`` have failed.
+                """Run each seed's plan in a worker process, until ``failures_max`` have failed.
 
-                Trials under way are still finished, so that no run is left half written.
+                Runs under way are still finished, so that none is left half written.
                 """
                 return crew.spread(takewhile(lambda _: tally.failing < chosen.failures_max, trials))
 
@@ -219,7 +223,7 @@ def judge(
     *,
     keep_valid: bool = False,
 ) -> JudgedSeed:
-    """Simulate and judge one trial, in a worker process; ``command`` is what reproduces it."""
+    """Simulate and judge the plan of one seed, in a worker process; ``command`` repeats the run."""
     simulated = simulate(trial.plan)
     judged = judged_simulated(
         RunStore(store),
@@ -260,7 +264,7 @@ def show(
     """Add the results to ``tally``, print failing seeds, and return whether Ctrl-C was pressed.
 
     A terminal gets a progress bar.  Other output gets a line after each tenth of the seeds, if
-    there are at least ``TOLD_FROM``.
+    there are at least ``TOLD_FROM`` seeds.
     """
     bar = Progress(
         TextColumn("{task.description}", markup=False),
@@ -322,5 +326,5 @@ def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
         last, new = tally.discoveries()
         console.print(
             f"{len(tally.first):,} abstract states of the cluster visited; the last"
-            f" {counted(last, 'seed')} found {new:,} of them"
+            f" {counted(last, 'seed')} found {new:,} new ones"
         )

@@ -51,7 +51,7 @@ TRANSCRIPTS: Final = _MUTANTS / "transcripts"
 """The directory of directed schedules, one file for each bug."""
 
 STEPS_WANTED: Final = 12
-"""Once a bug has a shrunk run of at most this many steps, no more of its runs are shrunk."""
+"""Stop shrinking a bug's runs once one has at most this many steps (operations plus faults)."""
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -78,7 +78,7 @@ class ZooOptions:
             if bug not in CATALOGUE and bug != CORRECT:
                 raise BadInput(not_a_bug(bug, CATALOGUE))
         if explorer_of(self.explore) is PrioritySearch and self.live:
-            raise BadInput(f"--explore: {self.explore} chooses only simulated runs; omit --live")
+            raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
 
 
 def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
@@ -113,7 +113,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
 
 
 def _follow(bug: str) -> bool:
-    """Return whether the directed schedule of ``bug`` reveals it, and passes on correct nodes."""
+    """Return whether the directed schedule of ``bug`` fails with the bug and passes without it."""
     try:
         schedule = (TRANSCRIPTS / f"{bug}.txt").read_text()
     except OSError as error:
@@ -152,7 +152,7 @@ def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
 def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
     """Shrink the runs that caught a bug, and save the shortest in the ``--golden`` directory.
 
-    An existing file is replaced only by a shorter run, unless its run no longer fails.
+    If a run is already saved there and still fails, only a shorter run replaces it.
     """
     assert chosen.golden is not None
     path = chosen.golden / f"{row.bug}.json"
@@ -207,7 +207,7 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
         if row.bug == CORRECT:
             runs = sum(one.runs for one in row.hunts)
             quiet = (
-                "nothing found" if not row.caught else f"WRONGLY ACCUSED of {'; '.join(row.found)}"
+                "no false alarm" if not row.caught else f"WRONGLY ACCUSED of {'; '.join(row.found)}"
             )
             console.print(f"correct nodes: {quiet} in {counted(runs, 'run')}")
         elif row.disappoints:

@@ -39,8 +39,9 @@ def hunt_live(
 ) -> tuple[list[LiveRow], ExitCode]:
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
-    Return the rows of the table, and ``INVALID`` if a bug that live clusters can show was missed,
-    or if a checker raised a false alarm on correct nodes.  Raises the same errors as ``run_live``.
+    Return the rows of the table and an exit code. The code is ``INVALID`` if a hunt missed its bug
+    or correct nodes raised a false alarm, and ``VALID`` otherwise. Bugs that need a simulated run
+    are not hunted. Raises the same errors as ``run_live``.
     """
     rows: list[LiveRow] = []
     for bug in bugs:
@@ -85,7 +86,7 @@ def _said(row: LiveRow) -> str:
     if row.why_not is not None:
         return f"simulated only: {row.why_not}"
     if not row.found:
-        return f"not seen in {counted(row.runs, 'run')}"
+        return f"not caught in {counted(row.runs, 'run')}"
     return f"{'; '.join(row.found)} (run {row.runs})"
 
 
@@ -94,7 +95,7 @@ def _table(rows: Sequence[LiveRow]) -> Table:
     table.add_column("bug", no_wrap=True)
     table.add_column("where")
     table.add_column("runs", justify="right")
-    table.add_column("found, or why not hunted")
+    table.add_column("anomalies found, or reason for skipping")
     for row in rows:
         if row.why_not is not None:
             table.add_row(row.bug, "simulated", "", row.why_not)

@@ -1,9 +1,11 @@
-"""The state of a whole cluster between two search steps (conversations), without node names.
+"""The state of a whole cluster between two steps of the exhaustive search, without node names.
 
-Only a leader's state refers to other nodes: it has each node's latest reported log position. This
-module stores each such report with its sender instead, keyed by the leader's term (a term has only
-one leader). So a cluster is a multiset of node states, and clusters that differ only in their names
-are equal.
+Without names, a cluster is a multiset of node states, and clusters that differ only in the names of
+their nodes are equal.
+
+Only a leader's state refers to other nodes: it knows the log position that each of them last
+reported. To do without names, each such position is stored with the node that reported it, under
+the leader's term (a term has only one leader).
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Report, Res
 
 
 class CensusNode(NamedTuple):
-    """A node's state between two conversations; all fields but ``heard`` are as in ``Rest``.
+    """A node's state between two search steps; all fields but ``heard`` are as in ``Rest``.
 
     ``heard`` has a pair for each leader that has heard from this node: the leader's term, and the
     latest ``Report`` that the leader received from this node.
@@ -30,7 +32,11 @@ class CensusNode(NamedTuple):
 
 
 def rests_of(members: Sequence[CensusNode], group: Sequence[Number]) -> tuple[Rest, ...]:
-    """Return the state of each node of ``group``, with these nodes renamed to n0, n1 ..."""
+    """Return the saved states (``Rest``) from which the nodes in ``group`` can be rebuilt.
+
+    ``members`` is the whole cluster, and ``group`` holds indices into it. In the result, the nodes
+    of the group are renamed to n0, n1 ...
+    """
     order = _order(members, group)
     rests = []
     for node in group:
@@ -43,7 +49,10 @@ def rests_of(members: Sequence[CensusNode], group: Sequence[Number]) -> tuple[Re
 def with_rests(
     members: Sequence[CensusNode], group: Sequence[Number], rests: Sequence[Rest]
 ) -> list[CensusNode]:
-    """Return ``members`` with the states of the nodes in ``group`` replaced by ``rests``."""
+    """Return the cluster ``members`` after a search step has changed some of its nodes.
+
+    Node number ``group[i]`` gets the new state ``rests[i]``. This is the inverse of ``rests_of``.
+    """
     after = list(members)
     for node, rest in zip(group, rests, strict=True):
         after[node] = CensusNode(*rest[:5], after[node].heard)

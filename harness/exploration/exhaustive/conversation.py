@@ -17,26 +17,27 @@ from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, Me
 
 
 class Opening(Enum):
-    """The event that starts a conversation. It happens to the first node in ``members``."""
+    """The event at one node that starts a search step (a ``Conversation``) by causing messages."""
 
     TIME_OUT = "timeout"
     """The node times out: it has not heard from a leader or, if it leads, from a majority."""
     VOTE = "vote"
-    """The node is a candidate, and its requests for votes arrive only now."""
+    """The node became a candidate in an earlier step, and its delayed vote requests now arrive."""
     CALL = "call"
-    """The node sends its heartbeats."""
+    """The node contacts ("calls") another node by sending it a heartbeat."""
     WRITE = "write"
     READ = "read"
 
 
 @dataclass(frozen=True, slots=True)
 class Conversation:
-    """One step of an exhaustive search: ``opening`` sets off messages among ``members``.
+    """One step of an exhaustive search: an event at one node, and the messages that follow from it.
 
-    Messages to other nodes are lost.
-
-    Messages are numbered as they are sent. The messages in ``lost`` are lost, and so are all
-    messages after number ``end``.
+    Attributes:
+        opening: The event. It happens to the first node in ``members``.
+        members: The nodes that take part. Messages to other nodes are lost.
+        lost: The numbers of the messages that are lost; messages are numbered as they are sent.
+        end: The number of the last message that arrives.
     """
 
     opening: Opening
@@ -46,10 +47,11 @@ class Conversation:
 
 
 class ConversationEnd(NamedTuple):
-    """The state in which a conversation leaves its members.
+    """The result of one search step, for the nodes that took part in it.
 
     Attributes:
-        committed: The longest log that any member considers committed.
+        rests: The new state of each of these nodes.
+        committed: The longest log that any of them considers committed.
         read: The log prefix that a client's read reflected; ``None`` if no read was answered.
         broken: The name of a broken per-node rule, such as one vote per term; "" if none.
     """
@@ -63,11 +65,11 @@ class ConversationEnd(NamedTuple):
 def endings(
     kind: NodeTemplate, rests: tuple[Rest, ...], opening: Opening, *, crashes: bool
 ) -> dict[ConversationEnd, Conversation]:
-    """Return every end state that ``opening`` can lead to, each with a conversation to reach it.
+    """Return every result that one search step can have, if it starts with the event ``opening``.
 
-    The nodes n0, n1 ... start in the states ``rests``. Endings in which nothing happened are left
-    out. If ``crashes`` is set, also check that a restarted node would read back what it has
-    written.
+    Each result is mapped to a step (a ``Conversation``) that produces it. ``rests`` holds the
+    initial states of the nodes n0, n1 ... Results in which nothing happened are left out. If
+    ``crashes`` is set, also check that a restarted node would read back what it has written.
     """
     found: dict[ConversationEnd, Conversation] = {}
     nodes = tuple(range(len(rests)))
@@ -103,9 +105,9 @@ def converse(
     """Deliver messages among ``members``; yield once at the start, and after each delivery.
 
     Messages arrive in the order in which they were sent, except those numbered in ``lost``. Each
-    item is ``(number, is_race)``: the number of the delivered message (0 at the start), and whether
-    it is a reply while a later message is in flight on the same link. In that case the caller can
-    simulate overtaking by running the conversation again with ``number`` in ``lost``.
+    item is ``(number, is_race)``. ``number`` identifies the delivered message (0 at the start).
+    ``is_race`` is true for a reply that a later message on the same link could have overtaken. To
+    let that later message arrive first, call this function again with ``number`` in ``lost``.
     """
     speaker = members[0]
     match opening:

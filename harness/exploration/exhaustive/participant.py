@@ -1,4 +1,4 @@
-"""A real node that takes part in a conversation."""
+"""Run the real code of one node for a single step of the exhaustive search."""
 
 from __future__ import annotations
 
@@ -50,9 +50,12 @@ from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.names import MS, Nanos
 
 MOMENT: Final = Nanos(MS)
-"""A node's clock advances this much per event: requests time out, but elections do not."""
+"""The time by which a node's clock advances per event.
+
+It is longer than the request timeout in ``CONFIG``, but far shorter than any election timeout.
+"""
 SILENCE: Final = Nanos(10_000_000 * MS)
-"""The time after which a node has forgotten its contacts, and its lease promises have expired."""
+"""After this much time, no peer counts as recently heard, and all lease promises have expired."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
 """The time after which every election timeout is over."""
 
@@ -72,7 +75,8 @@ CONFIG: Final = NodeConfig(
 _RNG: Final = random.Random(0)
 """The nodes' random generator, which draws only election timeouts.
 
-The values do not matter: in practice all lie between ``SILENCE`` and ``PATIENCE``.
+The values do not affect the search. In practice, advancing a clock by ``SILENCE`` never reaches the
+timeout, and advancing it by ``PATIENCE`` always does.
 """
 
 
@@ -94,7 +98,7 @@ class NodeTemplate:
 
 
 class Participant:
-    """A real node, rebuilt from a saved ``Rest`` state for one conversation.
+    """A real node, rebuilt from its saved state (a ``Rest``) for one step of the search.
 
     This object also acts as the node's clock, network, storage and trace recorder.
 
@@ -141,13 +145,13 @@ class Participant:
     # --- what happens to it ----------------------------------------------------
 
     def time_out(self) -> None:
-        """Advance the clock past the node's timeout: it campaigns or, as leader, checks quorum."""
+        """Let the node time out: a leader then checks its quorum, and any other node campaigns."""
         if self._role == Role.LEADER.value:
             self.tick()  # A leader begins to watch its majority with its first tick.
         self._pass(PATIENCE)
 
     def tick(self) -> None:
-        """Let the node send its next heartbeats."""
+        """Advance the node's clock just enough for it to send heartbeats."""
         self._pass(MOMENT)
 
     def _pass(self, time: Nanos) -> None:
@@ -156,7 +160,7 @@ class Participant:
         self._wake()
 
     def be_silent(self) -> None:
-        """Advance the node's clock until it forgets all contacts and its lease promises expire."""
+        """Advance the clock until the node has heard no peer recently and is bound by no lease."""
         self._now, self._rest = Nanos(self._now + SILENCE), None
 
     def write(self) -> None:
@@ -176,7 +180,7 @@ class Participant:
     # --- what remains of it ----------------------------------------------------
 
     def rest(self) -> Rest:
-        """Return the part of the node's state that carries over to the next conversation."""
+        """Return the part of the node's state that is saved for the next step of the search."""
         if self._rest is None:
             self._rest = self._at_rest()
         return self._rest
@@ -216,7 +220,10 @@ class Participant:
         return self._broken
 
     def _rise_again(self, rest: Rest) -> None:
-        """Rebuild a candidate or leader by replaying its campaign, writes and received reports."""
+        """Make the freshly started node the candidate or leader that ``rest`` describes.
+
+        Replay its election, the writes of its term, and the log positions that peers sent it.
+        """
         nodes = len(self._kind.configs)
         voters = [peer for peer in range(nodes) if peer != self.node][: nodes // 2]
         self.time_out()

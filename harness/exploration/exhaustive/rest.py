@@ -1,4 +1,4 @@
-"""The state of a node that is kept between two search steps (conversations), as plain data."""
+"""The state of a node that is saved between two steps of the exhaustive search, as plain data."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ Number: TypeAlias = int
 """The number of a node: 0 for n0, 1 for n1, and so on."""
 
 LIFE: Final = Incarnation(2)
-"""The incarnation (number of starts) that is on a node's disk when a conversation begins.
+"""The incarnation (number of starts) that is on a node's disk when a search step begins.
 
-The reports that leaders hold are from an earlier incarnation.
+It is higher than the one in the gossip that a rebuilt leader is fed, so real gossip is newer.
 """
 
 
 class Slot(NamedTuple):
     """One log entry, reduced to its term and whether a client requested it.
 
-    Only one node writes in a term, and it never writes to an index twice. So the term and the log
-    index identify the entry.
+    The contents are not needed: a term and a log index identify an entry, because only the term's
+    leader creates entries, and it uses each index once.
     """
 
     term: int
@@ -54,15 +54,14 @@ class Report(NamedTuple):
 
 
 class Rest(NamedTuple):
-    """A node's state between two conversations: its disk, its role, and a leader's reports.
+    """A node's state at rest, between two steps of the exhaustive search.
 
-    ``voted`` says that it gave its vote in ``term``. The recipient does not matter, because no
-    candidate asks twice in one term.
-
-    ``stands`` says that it is a candidate, whose requests for votes are still under way.
-
-    ``reports`` has an item for each node, ``None`` for those that the leader has not heard. It is
-    empty if the node does not lead.
+    Attributes:
+        voted: True if the node has voted in ``term``. There is no need to know for whom, because no
+            candidate asks twice in one term.
+        stands: True if it is a candidate whose vote requests are still under way.
+        reports: The term and log position that each node last sent to this leader; ``None`` for a
+            node that it has not heard from. Empty if this node does not lead.
     """
 
     term: int = 0
@@ -93,7 +92,7 @@ def disk_of(node: Number, term: int, log: Log, *, voted: bool) -> DurableState:
 
 
 def request_for(term: int, index: int) -> tuple[Session, tuple[Put]]:
-    """Return the session and the command of the request whose entry has this term and index."""
+    """Make up a unique client request (session, commands) for the entry at this term and index."""
     return Session(ClientId(f"c{term}.{index}"), 1), (Put("x", f"{term}.{index}"),)
 
 

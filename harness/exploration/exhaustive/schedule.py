@@ -1,8 +1,8 @@
 """Format and parse the schedules of the exhaustive search, and replay them to confirm them.
 
-The search builds new nodes for every conversation. A replay keeps one cluster throughout, as
-directed schedules do, and checks its traces and answers. So independent code confirms each finding
-of the search.
+The search rebuilds its nodes for every step. A replay keeps one cluster throughout, as directed
+schedules do, and checks its traces and answers. So independent code confirms each finding of the
+search.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ _OPENINGS: Final = {opening.value: opening for opening in Opening}
 def written(schedule: Sequence[Conversation]) -> str:
     """Render ``schedule`` as text, like ``timeout n0 n2 6; call n0 n2 5 -2``; see ``parsed``.
 
-    A step consists of the event that starts it, the nodes that take part, the number of the last
-    message that arrives, and the numbers of earlier messages that are lost, each after a minus.
+    In the second step of this example, n0 sends a heartbeat ("call"), and only n0 and n2 take part.
+    The first 5 messages of the step arrive, except that message 2 is lost.
     """
     return "; ".join(
         " ".join(
@@ -65,7 +65,7 @@ def _parsed_step(text: str, nodes: int) -> Conversation:
         raise BadInput(f"{text!r} is not a step like 'call n0 n2 5 -2'; start with one of {known}")
     members = tuple(map(number_of, match[2].split()))
     if max(members) >= nodes or len(set(members)) < len(members):
-        raise BadInput(f"{text!r} should name different nodes from n0 to n{nodes - 1}")
+        raise BadInput(f"{text!r} should name only nodes n0 to n{nodes - 1}, each at most once")
     lost = frozenset(-int(number) for number in match[4].split())
     return Conversation(_OPENINGS[match[1]], members, lost, int(match[3]))
 
@@ -76,7 +76,7 @@ def told(step: Conversation) -> str:
     company = " and ".join(others)
     match step.opening:
         case Opening.TIME_OUT if company:
-            return f"{first} hears no leader for a long time, and {company} can hear it"
+            return f"{first} hears no leader for a long time, and can reach {company}"
         case Opening.TIME_OUT:
             return f"{first} leads, and hears from nobody for a long time"
         case Opening.VOTE:
@@ -84,15 +84,15 @@ def told(step: Conversation) -> str:
         case Opening.CALL:
             return f"{first} and {company} can hear each other"
         case Opening.WRITE:
-            return f"a client writes to {first}"
+            return f"a client sends a write to {first}"
         case Opening.READ:
-            return f"a client reads from {first}, and {company} can hear it"
+            return f"a client sends a read to {first}, which can reach {company}"
         case _:
             assert_never(step.opening)
 
 
 class Stage(JudgedWorld):
-    """A hand-driven cluster that replays one schedule of the exhaustive search."""
+    """A cluster that replays one schedule of the exhaustive search, message by message."""
 
     def __init__(self, nodes: int, bug: str | None) -> None:
         super().__init__()
@@ -114,7 +114,7 @@ class Stage(JudgedWorld):
         return tuple(dict.fromkeys((*self._broken, *findings(self))))
 
     def play(self, step: Conversation) -> list[str]:
-        """Replay one step of a schedule, and return a line for everything that happened."""
+        """Replay one step of the search's schedule; return a line for each thing that happened."""
         members = [self.actors[name_of(node)] for node in step.members]
         pending, self.in_flight = self.in_flight, []
         if step.opening is Opening.VOTE:
@@ -134,7 +134,10 @@ class Stage(JudgedWorld):
         self._lines, self._heading, self.in_flight = [], "", in_flight
 
     def _restart(self, members: Sequence[Actor]) -> None:
-        """Restart the members that do not lead, and let their lease promises expire."""
+        """Restart those of ``members`` that do not lead, and let their lease promises expire.
+
+        This mimics the search, which rebuilds such nodes from their disks at every step.
+        """
         for member in members:
             if member.host is not None and member.host.node.status.role != Role.LEADER.value:
                 member.crash()
@@ -194,7 +197,10 @@ class Stage(JudgedWorld):
         )
 
     def _judge_state(self) -> None:
-        """Record any invariant that the current state breaks; traces may show it only later."""
+        """Record any invariant that the nodes' current terms, roles and logs break.
+
+        The trace checkers alone might notice the violation only after the schedule has ended.
+        """
         members = []
         for actor in self.actors.values():
             status = None if actor.host is None else actor.host.node.status

@@ -50,14 +50,15 @@ class Scope:
 
 
 State: TypeAlias = tuple[int, ...]
-"""A cluster's state: the sorted IDs of its ``CensusNode`` values, then the committed log's ID.
+"""A cluster's state in compact form: one integer per node, sorted, then one for the committed log.
 
-``Search`` assigns the IDs. The committed log is the longest log that was ever committed.
+``Search`` interns each distinct ``CensusNode`` and each log as an integer. The committed log is the
+longest log that was ever committed.
 """
 
 
 class Transition(NamedTuple):
-    """A conversation and the cluster's state after it; ``broken`` names a broken rule, or is ""."""
+    """A search step and the cluster's state after it; ``broken`` names a broken rule, or is ""."""
 
     conversation: Conversation
     members: Sequence[CensusNode]
@@ -71,7 +72,8 @@ class Explored:
 
     Attributes:
         states: The number of different states that it saw.
-        conversations: The number of different conversations that were held.
+        conversations: The number of message exchanges that it ran. Each is run once, and its
+            results are reused wherever the same event hits nodes in the same states.
         steps: The search has tried every schedule with at most this many steps.
         complete: True if the search is exhaustive: longer schedules reach no new state.
         broken: The rule that it found broken, or "".
@@ -131,7 +133,7 @@ class Search:
         return replace(self._explored(steps - 1), complete=True)
 
     def state_of(self, members: Sequence[CensusNode], committed: Log) -> State:
-        """Return the canonical state of a cluster; equivalent clusters get the same one."""
+        """Return a cluster's ``State``, which omits node names and details without effect."""
         numbers = []
         for member in simplified(members):
             number = self._number(member)
@@ -153,8 +155,9 @@ class Search:
     def _way_to(self, state: State, last: State, broken: str) -> tuple[Conversation, ...]:
         """Return a schedule that leads from the initial state to ``state``, and then to ``last``.
 
-        States do not record node names, so the steps are replayed with named nodes.
-        The last step breaks the rule ``broken``, and none before it breaks any.
+        A schedule names nodes, but a ``State`` does not.  So start again from the initial cluster,
+        and look for a step to each next state on the path. The last step breaks the rule
+        ``broken``, and none before it breaks any.
         """
         way = [(last, broken)]
         at: State | None = state
@@ -177,9 +180,10 @@ class Search:
     # --- steps -----------------------------------------------------------------
 
     def _steps(self, members: Sequence[CensusNode], committed: Log) -> Iterator[Transition]:
-        """Yield every step that the cluster can take in one conversation.
+        """Yield every step that the search can take from the cluster state ``members``.
 
-        Groups of participants whose nodes are in identical states are tried only once.
+        A step involves only some nodes. If two choices of nodes are in identical states, only the
+        first is tried.
         """
         known = set()
         for opening, group in self._groups(members, committed):
@@ -199,7 +203,7 @@ class Search:
     def _groups(
         self, members: Sequence[CensusNode], committed: Log
     ) -> Iterator[tuple[Opening, tuple[Number, ...]]]:
-        """Yield each event that can start a conversation, with each group that can take part.
+        """Yield (event, nodes that take part) for every way in which a search step can start.
 
         An election or a read involves a majority of the nodes, and a heartbeat involves two.
         """

@@ -1,7 +1,7 @@
 """etcd: a cluster that keeps small values, and promises linearizability.
 
-It takes any number of nodes, needs no driver, and supports reads, writes, transactions, locks and
-watches.  With reads=serializable, nodes answer from local state (try --option clients=roaming);
+It runs on any number of nodes, needs no Python package, and has reads, writes, transactions, locks
+and watches.  With reads=serializable, nodes answer from local state (try --option clients=roaming);
 lease=2 ends a lock after two seconds, whatever its owner does (try --option hold-ms=5000).
 """
 
@@ -73,7 +73,7 @@ class Client:
         return self.seen[key][0]
 
     def commit(self) -> int:
-        """Commit ``self.written``; return the new revision, or 0 if a key in ``seen`` changed."""
+        """Commit the writes; return the new revision, or 0 if a key changed since we read it."""
         seen = ((encoded(key), revision) for key, (_, revision) in self.seen.items())
         same = [{"key": key, "target": "MOD", "mod_revision": since} for key, since in seen]
         new = ({"key": encoded(key), "value": encoded(self.written[key])} for key in self.written)
@@ -82,7 +82,7 @@ class Client:
         return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
-        """Return the events of `log` from revision `start` on, flat: (revision, value, ...)."""
+        """Return the log from revision `start` on, as (revision, value, revision, value, ...)."""
         keys = {"key": encoded(f"{log}/0"), "range_end": encoded(f"{log}/9")}
         held = self.ask("kv/range", {**keys, "serializable": True}).get("kvs", ())
         newest = max((int(each["mod_revision"]) for each in held), default=0)

@@ -4,7 +4,7 @@
 
 It supports workloads with reads, writes and transactions.  The default isolation is repeatable
 read, as in MariaDB itself.  That level is judged as snapshot isolation, because its transactions
-read from snapshots.  With the setting isolation=serializable, MariaDB keeps its promise.
+read from snapshots.  With the setting isolation=serializable, MariaDB really is serializable.
 """
 
 from typing import Literal

@@ -1,10 +1,10 @@
-"""PostgreSQL: one node, or a primary with replicas; each isolation level keeps its promise.
+"""PostgreSQL: one node, or a primary with replicas; each isolation level works as documented.
 
     hearsay run --system postgres --faults kill
 
-The first of several nodes is the primary, and the others follow it.  It supports workloads with
-reads, writes and transactions.  Repeatable read is snapshot isolation here, so it allows write
-skew: --consistency-model serializable shows it.
+The first of several nodes is the primary, and the others follow it.  Workloads may use reads,
+writes and transactions.  Repeatable read is snapshot isolation here, so it allows write skew:
+--consistency-model serializable shows it.
 
 The setting reads=replica lets replicas execute read-only transactions.  Replicas are
 behind the primary, so their answers may be stale.

@@ -1,8 +1,8 @@
-"""PostgreSQL whose replica takes over as soon as it cannot reach the primary for a second.
+"""PostgreSQL with failover: the replica takes over after one second without the primary.
 
     hearsay run --system postgres_failover --faults partition
 
-The primary may live on and confirm transactions that the replica never gets: they are lost.
+The old primary may live on and confirm transactions that never reach the replica and so are lost.
 The setting synchronous=yes makes every commit wait for the replica, and nothing is lost.  There is
 one failover in a run, as nobody makes a new replica.
 """

@@ -3,8 +3,8 @@
     hearsay run --system redis --workload set-full --faults partition
 
 It needs at least three nodes, each a Redis and a Sentinel, and supports reads, writes, appends and
-additions.  Replicas refuse all calls, so that clients see masters only.  The setting copies=1 lets
-a master take a write only while another node follows it, so fewer writes are lost.
+set adds.  Replicas refuse all calls, so that clients see masters only.  With the setting copies=1,
+a master refuses writes while it has no replica, so fewer writes are lost.
 """
 
 from collections.abc import Sequence
@@ -127,14 +127,14 @@ class RedisWithSentinel(System):
         return None
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Return ``None`` if all follow one master and the Sentinels have met; else say why not."""
+        """Return ``None`` once all nodes follow one master and all Sentinels know each other."""
         roles = {node.name: redis.Redis(port=node.port()).info("replication") for node in nodes}
         masters = [name for name, role in roles.items() if role["role"] == "master"]
         if len(masters) != 1:
             return f"there are {len(masters)} masters"
         for name, role in roles.items():
             if name not in masters and role["master_link_status"] != "up":
-                return f"{name} does not follow {masters[0]}"
+                return f"{name} does not replicate from {masters[0]}"
         for node in nodes:
             sentinel: Any = redis.Redis(port=node.port("sentinel"))
             known = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")

@@ -14,7 +14,8 @@ from hearsay.workloads.client import outcome_of
 class SessionClient:
     """A client that translates calls into requests of one session, and replies into outcomes.
 
-    ``reads`` is the consistency of its reads, unless the workload itself asks for a weaker one.
+    The argument ``reads`` sets the consistency level of read requests, unless the workload itself
+    asks for a level weaker than linearizable.
     """
 
     def __init__(self, session: GrpcClient, workload: Workload, reads: Consistency) -> None:

@@ -27,7 +27,7 @@ class MachineFaults:
     _processes: ClusterProcesses
 
     def __init__(self, rng: random.Random) -> None:
-        """Keep ``rng`` for the random choices of file damage."""
+        """Store ``rng``, which decides where and how files are damaged."""
         self._damage_rng: Final = rng
         self._hurt: set[NodeId] = set()
         """Nodes whose disks were lost or damaged, and which have not been started since."""
@@ -50,7 +50,7 @@ class MachineFaults:
         await self._processes.nodes[node].lift(condition)
 
     async def clock_off_ns(self, node: NodeId) -> int:
-        """Return how many nanoseconds the clock of ``node`` is ahead; it must be running."""
+        """Return how many nanoseconds the clock of a running node is ahead."""
         return await self._processes.nodes[node].clock_off_ns()
 
     async def heal_clock(self, node: NodeId) -> None:

@@ -55,7 +55,7 @@ READMISSION_TIMEOUT_S: Final = 15.0
 
 
 class LiveSystem(Proxied, MachineFaults):
-    """A gossip-Raft cluster of processes on loopback; it supports every fault of ``control``.
+    """A gossip-Raft cluster of real processes on loopback, with the methods that faults need.
 
     Use it as an asynchronous context: entering waits until every node serves, and leaving waits
     until all processes have ended.
@@ -192,7 +192,7 @@ class LiveSystem(Proxied, MachineFaults):
         over = deadline_after(READMISSION_TIMEOUT_S)
         while (missing := outsiders(nodes, (await self.statuses()).values())) != ():
             if over():
-                said.append("not every node was readmitted in time")
+                said.append("not every node rejoined the cluster in time")
                 break
             if missing:  # ``None`` means that nobody can tell yet who is missing.
                 said.append((await self.add(missing[0])).words)
@@ -205,8 +205,8 @@ class LiveSystem(Proxied, MachineFaults):
     async def _administer(self, request: Administration, success: str) -> Evidence:
         """Send ``request`` directly to the leader; report the text ``success`` if it succeeds.
 
-        The nodes still reach each other through proxies: peer addresses in a node's configuration
-        take precedence over the direct addresses in a membership change.
+        A request to add a node carries that node's direct address. This does not let nodes bypass
+        the proxies, because the peer addresses in their own configuration take precedence.
         """
         async with Administrator(self._addresses, self._cluster, self._security) as administrator:
             try:

@@ -1,1 +1,1 @@
-"""Connect nodes that speak Maelstrom's protocol, with each other and with Maelstrom's services."""
+"""Connect nodes that speak Maelstrom's protocol to each other and to Maelstrom's services."""

@@ -39,11 +39,11 @@ class NodeLaunch(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         name: The node's name.
-        listen: The address on which this process takes messages for the node.
+        listen: The address on which the node's host process receives messages for it.
         program: The node's program and its arguments.
         greetings: The bodies of its start-up messages, such as ``init``. Each must be answered
             before the next is sent, and all of them before anybody else can reach the node.
-        ways: The addresses of all other nodes and services by their names.
+        ways: Maps the name of each other node and service to the address that reaches it.
     """
 
     name: str
@@ -61,7 +61,7 @@ class Way:
     """The connection to one receiver.  It is opened on demand, and reopened after it breaks."""
 
     def __init__(self, address: str, hear: Callable[[bytes], Awaitable[None]]) -> None:
-        """Keep the receiver's ``address``; the callback ``hear`` gets each line it sends back."""
+        """Prepare to connect to ``address``; each line received from there goes to ``hear``."""
         self._address = address
         self._hear = hear
         self._waiting: list[bytes] = []
@@ -108,7 +108,7 @@ class MaelstromHost:
             try:
                 await asyncio.wait_for(self._answered.wait(), GREETING_MAX_S)
             except TimeoutError:
-                late = f"it did not answer {body['type']!r} within {GREETING_MAX_S:g} s"
+                late = f"the node did not answer {body['type']!r} within {GREETING_MAX_S:g} s"
                 raise NodeFailed(late) from None
 
     async def hear(self, line: bytes) -> None:

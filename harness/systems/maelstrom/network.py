@@ -28,7 +28,7 @@ class MaelstromNetwork:
     """
 
     def __init__(self) -> None:
-        """Start the services."""
+        """Start a thread that runs Maelstrom's services, such as the key-value store lin-kv."""
         self._server = _Services()
         threading.Thread(target=self._server.serve_forever, name="services", daemon=True).start()
 
@@ -67,7 +67,7 @@ class MaelstromNetwork:
 
 
 class _Services(socketserver.ThreadingTCPServer):
-    """Answers the nodes' requests, one after the other."""
+    """A server that answers the nodes' requests to Maelstrom's services, one at a time."""
 
     daemon_threads = True
     block_on_close = False

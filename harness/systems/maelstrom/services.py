@@ -39,13 +39,13 @@ def changed(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
         case "cas" if is_new and body.get("create_if_not_exists"):
             values[key] = body["to"]
         case "cas" if not is_new and values[key] != body["from"]:
-            return error(NOT_AS_EXPECTED, f"the value is {values[key]!r}")
+            return error(NOT_AS_EXPECTED, f"expected {body['from']!r}, found {values[key]!r}")
         case "cas" if not is_new:
             values[key] = body["to"]
         case "read" | "cas":
             return error(NO_SUCH_KEY, f"there is no key {key}")
         case _:
-            return error(NOT_SUPPORTED, f"there is no request {kind!r}")
+            return error(NOT_SUPPORTED, f"unsupported request type {kind!r}")
     return {"type": f"{kind}_ok"}
 
 

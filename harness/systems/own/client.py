@@ -52,7 +52,7 @@ class GuardedClient:
 
     @property
     def asked(self) -> str:
-        """Return the node named by the user's ``Client.asked``, or else this client's own node."""
+        """Return the node that got the last call: ``Client.asked`` if set, else our own node."""
         # A static lookup runs no code of the user, which could block.
         named = getattr_static(self._latest, "asked", None)
         return named if isinstance(named, str) and named in self._node.members else self._node.name
@@ -168,7 +168,7 @@ class RoutedClient:
 
 
 def _outcome_in(answer: object, call: Call) -> Outcome:
-    """Return a client's answer to ``call`` as an outcome; raise ``TypeError`` if it is invalid."""
+    """Convert what the user's client returned to an outcome; raise ``TypeError`` if invalid."""
     try:
         # Encode and decode as the journal does: lists become tuples, and wrong types raise.
         plain = msgspec.to_builtins(answer, builtin_types=_NOT_TEXTS)
@@ -191,6 +191,6 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
             if is_text or (isinstance(scalar, float) and scalar.is_integer()):
                 # Clients write only integers: "5" or 5.0 would look like a value that nobody wrote.
                 raise TypeError(
-                    f"{answer!r} has a number of the wrong type: return int({scalar!r})"
+                    f"{answer!r} has a number of the wrong type: convert it, as in int({scalar!r})"
                 )
     return outcome

@@ -111,7 +111,7 @@ def _bundled(name: str) -> System:
     """Return a system that comes with Hearsay.
 
     Raises:
-        BadInput: The driver of its clients is not installed.
+        BadInput: The Python package that its clients use is not installed.
     """
     place = f"hearsay.harness.systems.bundled.{name}"
     try:
@@ -141,14 +141,14 @@ def _require_complete(system: System) -> None:
         value = getattr(system, attribute)
         if isinstance(value, str) or not isinstance(value, Collection):
             raise BadInput(
-                f"--system: {attribute} of {name} is {value!r}, not a tuple; a tuple of one element"
+                f"--system: {name}.{attribute} is {value!r}, not a tuple; a tuple of one element"
                 ' needs a comma: ("one",)'
             )
     if not system.ports:
-        raise BadInput(f"--system: ports of {name} is {system.ports!r}, not a tuple of names")
+        raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of names")
     if any(map(_is_outside, system.files)):
         raise BadInput(
-            f"--system: files of {name} is {system.files!r}, not a tuple of globs such as"
+            f"--system: {name}.files is {system.files!r}, not a tuple of globs such as"
             ' "data/*.log", relative to the node\'s directory'
         )
     for pattern in system.log_alarms:
@@ -182,7 +182,7 @@ def _require_means(system: System, config: RunOptions, schedule: Schedule) -> No
         lacking = [m for kind, methods in _MEANS.items() if kind not in able for m in methods]
         without = f" and has no {'(), '.join(lacking)}()" if lacking else ""
         raise BadInput(
-            f"--faults: {refused[0]}: {type(system).__name__} runs elsewhere{without},"
+            f"--faults: {refused[0]}: {type(system).__name__} runs outside Hearsay{without},"
             f" so the only possible faults are {', '.join(suffered)}"
         )
 

@@ -8,7 +8,10 @@ FIRST_CALLS: Final = 20
 
 
 class FirstCalls:
-    """Collects the bugs that a user's client raises, until one call ends without such a bug."""
+    """Detects a broken client: one whose first calls all end in a bug in the user's code.
+
+    As soon as one call ends in any other way, the client counts as working.
+    """
 
     def __init__(self) -> None:
         self._mistakes: list[str] = []
@@ -33,6 +36,6 @@ class FirstCalls:
         if all(mistake.startswith(NotImplementedError.__name__) for mistake in self._mistakes):
             return (
                 "the client cannot make the calls of this workload ('hearsay workloads' lists"
-                f" others): {first}"
+                f" others); the first error was {first}"
             )
         return f"an error in the client ended each of the first {count} calls: {first}"

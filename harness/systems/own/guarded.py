@@ -71,9 +71,9 @@ class GuardedSystem:
             self.blame(f"your code did not stop when the run ended; it is at {where}")
 
     def check(self) -> None:
-        """Raise ``UserCodeFailed`` if the user's code is wrong and no call was answered.
+        """Raise ``UserCodeFailed`` if ``blame`` has recorded a bug and no call was answered.
 
-        If any call was answered, the history is worth checking, so the error is reported later.
+        If any call was answered, the history is worth checking, so the bug is reported later.
         """
         if self.wrong is not None and not self.has_answered:
             raise UserCodeFailed(self.wrong)
@@ -84,7 +84,7 @@ class GuardedSystem:
         """Return the program that runs ``node``, and its arguments.
 
         Raises:
-            UserCodeFailed: ``System.command`` raised, took too long, or returned something else.
+            UserCodeFailed: ``System.command`` raised, took too long, or did not return a list.
         """
         given = earlier_node(node) if self._is_earlier else node
         words = await self._must(self.system.command, given, seconds=COMMAND_MAX_S)
@@ -96,7 +96,7 @@ class GuardedSystem:
         """Return the IPv4 address and port at which ``node`` is already running.
 
         Raises:
-            UserCodeFailed: ``System.address`` raised, took too long, or returned something else.
+            UserCodeFailed: ``System.address`` raised, took too long, or gave no valid "host:port".
         """
         told = await self._must(self.system.address, node, seconds=QUESTION_MAX_S)
         host, colon, port = str(told).rpartition(":")
@@ -105,14 +105,16 @@ class GuardedSystem:
         try:
             return await asyncio.to_thread(socket.gethostbyname, host), int(port)
         except OSError as error:
-            raise UserCodeFailed(f"--system: address(): no host {host!r}: {error}") from error
+            raise UserCodeFailed(
+                f"--system: address(): cannot resolve {host!r}: {error}"
+            ) from error
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         """Prepare the system; raise ``UserCodeFailed`` if ``System.setup`` fails."""
         await self._must(self.system.setup, nodes, seconds=SETUP_MAX_S)
 
     async def teardown(self, nodes: Sequence[Node]) -> None:
-        """Clean up; if ``System.teardown`` fails, report that the user's code is wrong."""
+        """Call the user's ``System.teardown``; if it fails, record that with ``blame``."""
         try:
             await self._must(self.system.teardown, nodes, seconds=SETUP_MAX_S)
         except UserCodeFailed as error:
@@ -122,7 +124,7 @@ class GuardedSystem:
         """Call the user's ``start``, ``kill``, ``pause`` or ``resume``.
 
         Raises:
-            ProcessFailed: It raised, or took too long.
+            ProcessFailed: The user's method raised, or took too long.
         """
         try:
             await self._within(SETUP_MAX_S, method, node)
@@ -213,7 +215,7 @@ class GuardedSystem:
             self.blame(problem)
 
     def blame(self, problem: str) -> None:
-        """Report that the user's code is wrong; only the first ``problem`` counts."""
+        """Record a bug in the user's code and tell ``on_wrong``; ignore all bugs but the first."""
         if self.wrong is None:
             self.wrong = f"--system: {problem}"
             if self.on_wrong is not None:
@@ -225,7 +227,7 @@ class GuardedSystem:
             async with asyncio.timeout(seconds):
                 return await self.run(function, *given)
         except TimeoutError as error:
-            late = TimeoutError(f"it did not return within {seconds:g} s")
+            late = TimeoutError(f"the method did not return within {seconds:g} s")
             raise Raised(late, defined_at(function)) from error
 
     async def _must(self, method: Callable[..., Any], given: object, *, seconds: float) -> Any:
@@ -236,11 +238,11 @@ class GuardedSystem:
             raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
 
     async def _answer(self, question: Callable[..., Any], about: object) -> Any:
-        """Call the user's method ``question`` with ``about``, with the timeout ``QUESTION_MAX_S``.
+        """Return ``question(about)``, a call of a user's method, within ``QUESTION_MAX_S``.
 
         Raises:
-            _NotReached: The driver or the network failed, so a node cannot be reached.
-            UserCodeFailed: The method timed out or has a bug. A bug is also passed to ``blame``.
+            _NotReached: The method raised an error of the network or of its client library.
+            UserCodeFailed: The method timed out or has a bug. ``self.blame`` also records a bug.
         """
         name = f"{question.__name__}()"
         try:

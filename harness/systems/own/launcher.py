@@ -33,14 +33,14 @@ from hearsay.system_under_test.processes.owner import read_as_owner
 POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
-"""The most rounds of finding and killing leftover processes; one stuck in I/O may never die."""
+"""The most attempts to kill a node's leftover processes: a process stuck in I/O may never die."""
 
 MARK: Final = "HEARSAY_NODE"
-"""The environment variable by which the guard recognizes the processes of a node.
+"""The environment variable that marks a node's processes, so that leftovers can be killed.
 
-The processes inherit it from the program. But some overwrite their environment, as PostgreSQL's do.
-So the program's standard input is an empty in-memory file (memfd) named after the variable and its
-value, and the guard looks for that, too.
+It is set for the user's program, whose children inherit it. But some processes overwrite their
+environment, as PostgreSQL's do. So there is a second mark: the program's standard input is an empty
+in-memory file (memfd) named after the variable and its value.
 """
 
 
@@ -83,7 +83,10 @@ def _become(user: str, environment: dict[str, str]) -> None:
 
 
 def _leave_guard(program: int, harness: int, listens: str) -> None:
-    """Start the guard with a double fork, so that it is not a child of the user's program."""
+    """Start the guard: the process that will kill whatever the user's program leaves running.
+
+    A double fork keeps it from being a child of that program.
+    """
     if (between := os.fork()) != 0:
         os.waitpid(between, 0)
         return
@@ -111,14 +114,17 @@ def _guard(program: int, harness: int, address: tuple[str, int]) -> None:
     if killed := _sweep(program, f"{MARK}={harness}.{program}".encode()):
         numbers = ", ".join(map(str, sorted(killed)))
         sys.stderr.write(
-            f"hearsay: the program ended, so what it had started was killed (processes {numbers});"
-            " a node must stay in the foreground\n"
+            "hearsay: the node's command ended, so what it had started was killed"
+            f" (processes {numbers}); a node must stay in the foreground\n"
         )
         sys.stderr.flush()
 
 
 def _watch(program_end: int, harness_end: int, address: tuple[str, int]) -> None:
-    """Report when something listens on the port; return when the program or harness has ended."""
+    """Wait until the user's program or the harness ends; the two ints are their pidfds.
+
+    Meanwhile, tell the harness on stdout as soon as ``address`` accepts connections.
+    """
     poll = select.poll()
     poll.register(program_end, select.POLLIN)
     poll.register(harness_end, select.POLLIN)
@@ -139,7 +145,7 @@ def _is_served(address: tuple[str, int]) -> bool:
 
 
 def _sweep(session: int, mark: bytes) -> set[int]:
-    """Kill all processes that are left of a node; return their process IDs."""
+    """Kill all remaining processes of a node; return their process IDs."""
     killed: set[int] = set()
     for _ in range(SWEEPS_MAX):
         found = set(_family(session, mark))
@@ -153,7 +159,10 @@ def _sweep(session: int, mark: bytes) -> set[int]:
 
 
 def _family(session: int, mark: bytes) -> Iterator[int]:
-    """Yield the IDs of living processes in ``session`` or with ``mark`` (see ``MARK``)."""
+    """Yield the IDs of a node's living processes.
+
+    These are in ``session``, or have ``mark`` in their environment or as the name of their stdin.
+    """
     for entry in Path("/proc").iterdir():
         if not entry.name.isdigit():
             continue

@@ -17,7 +17,7 @@ NO_ROOM: Final = os.strerror(errno.ENOSPC)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Alarm:
-    """A line in the log of ``node``, and the expression that it matches."""
+    """A line in the log of ``node``, and the regular expression that it matches."""
 
     node: str
     line: str
@@ -25,7 +25,7 @@ class Alarm:
 
 
 class LogWatch:
-    """Scans new log lines for regular expressions; each is reported at most once per node."""
+    """Scans the nodes' logs for regular expressions, and reports each expression once per node."""
 
     def __init__(
         self, logs: Mapping[str, Path], patterns: Iterable[str], *, may_lack_room: bool = False

@@ -14,7 +14,7 @@ class Member:
     """One node: either a child process of Hearsay, or controlled through the user's methods."""
 
     def __init__(self, theirs: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
-        """Keep ``node``; ``process`` is ``None`` if Hearsay does not run the node itself."""
+        """Represent ``node``; ``process`` is ``None`` if Hearsay does not run the node itself."""
         self.node: Final = node
         self.process: Final = process
         self._theirs = theirs

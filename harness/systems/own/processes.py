@@ -85,7 +85,7 @@ class OwnSystem(Proxied, Damaged):
             system: The user's description of the system.
             nodes: The number of nodes.
             directory: Gets one directory for each node.
-            rng: Draws the delays of links, and what is damaged.
+            rng: Makes the random choices of link delays and file damage.
             contact: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
             recorder: The path of the preloaded library that records syncs and simulates full disks;
@@ -107,7 +107,7 @@ class OwnSystem(Proxied, Damaged):
         self._contact = contact
         self._workload = workload
         self._services = tuple(system.ports)
-        self._hides_calls = "proxies cannot tell the calls of your own system apart"
+        self._hides_calls = "proxies cannot find single calls in your own system's traffic"
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
         self._members: dict[NodeId, Member] = {}
@@ -172,9 +172,10 @@ class OwnSystem(Proxied, Damaged):
         return super().cannot_suffer(condition)
 
     def client(self, process: ProcessId, contact: int) -> RoutedClient:
-        """Return a client of node number ``contact``, unless clients roam or follow the leader.
+        """Return a client that reaches the nodes through their proxies.
 
-        It reaches all nodes through their proxies.
+        By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
+        all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
         """
         del process
         nodes: dict[str, Node] = {node: self._seen(node) for node in self.nodes}
@@ -216,17 +217,17 @@ class OwnSystem(Proxied, Damaged):
         self._proxies.untarget(node)
 
     async def _require_silence(self, node: NodeId) -> None:
-        """Wait until nothing listens on the port of a node that has ended.
+        """Wait until nothing listens on the port of a node that was killed.
 
         Raises:
-            ProcessFailed: Something still does, so the fault has not taken effect.
+            ProcessFailed: The port stays open, so the kill has not really ended the node.
         """
         over = deadline_after(SILENCE_MAX_S)
         while await self._unconnected(node) is None:
             if over():
                 at = self._members[node].node
                 must = (
-                    "System.kill must end the node"
+                    "System.kill must really end the node"
                     if overrides(self.theirs.system, "kill")
                     else "System.command must run the node itself, and not ask a service or a"
                     " container to start it"
@@ -240,8 +241,8 @@ class OwnSystem(Proxied, Damaged):
     async def start(self, *nodes: NodeId) -> None:
         """Start the nodes that are down.  If a one-node system restarts, wait until it is ready.
 
-        Otherwise the next fault might hit a system that does not serve yet, and test nothing. With
-        several nodes, do not wait: another fault may keep their nodes from becoming ready.
+        Without that wait, the next fault might hit a system that does not serve yet, and test
+        nothing. A larger cluster is not waited for: another fault may keep it from becoming ready.
 
         Raises:
             ProcessFailed: A node does not start.
@@ -256,10 +257,13 @@ class OwnSystem(Proxied, Damaged):
             await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
 
     async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
-        """Raise ``UnsupportedFault`` if a process of ``nodes`` ignores a preloaded ``library``."""
+        """Raise ``UnsupportedFault`` if any of these nodes ignores the preloaded ``library``.
+
+        The error's message begins with ``problem``, in which "{}" stands for the node.
+        """
         for node in nodes:
             process = self._members[node].process
-            assert process is not None, "libraries are preloaded only where we run the node"
+            assert process is not None, "preloading needs a node that Hearsay itself started"
             if (deaf := await asyncio.to_thread(who_is_deaf, process.pid, library)) is not None:
                 raise UnsupportedFault(f"{problem.format(node)}: {deaf}")
 
@@ -281,7 +285,7 @@ class OwnSystem(Proxied, Damaged):
             raise self._failure(node, problem, lines) from failure
 
     def _failure(self, node: str, problem: str, lines: Sequence[str]) -> ProcessFailed:
-        """Return the error for a node that did not start; ``lines`` are the last of its log."""
+        """Return the error for a node that did not start; ``lines`` is its latest output."""
         if any("already in use" in line for line in lines):
             problem += " (a node must listen on node.port(), and set SO_REUSEADDR)"
         if (log := self._directory / node / OUTPUT).exists():
@@ -289,7 +293,7 @@ class OwnSystem(Proxied, Damaged):
         return ProcessFailed("\n".join((problem, *lines)))
 
     def _require_no_early_death(self) -> None:
-        """Raise ``ProcessFailed`` if a node opened its port, and died before the run began."""
+        """Raise ``ProcessFailed`` if a node started but then died before the run began."""
         if (death := self._early_death) is not None:
             problem = f"{death.name} {describe(death.status)} before the run began"
             raise self._failure(death.name, problem, death.last_log_lines)
@@ -425,7 +429,7 @@ class OwnSystem(Proxied, Damaged):
         return replace(self._members[node].node, host=LOOPBACK, ports=ports)
 
     def _planned(self, node: NodeId) -> Node:
-        """Return ``node`` with the ports that are reserved for it."""
+        """Build the user's ``Node`` object for this node ID, with the ports reserved for it."""
         ports = {
             service: int(port.address.rpartition(":")[2])
             for service, port in self._ports[node].items()
@@ -482,7 +486,7 @@ class OwnSystem(Proxied, Damaged):
         return self._preloading(NodeId(node.name), node.directory)
 
     def _first_processes(self) -> Mapping[str, int]:
-        """Return the process ID of each running node that Hearsay started."""
+        """Map each running node that Hearsay started to the ID of its top-level process."""
         return {
             name: member.process.pid
             for name, member in self._members.items()
@@ -550,12 +554,12 @@ class ClockedOwnSystem(OwnSystem):
         return {**others, **clock.environment, "LD_PRELOAD": ":".join(preloaded)}
 
     async def start(self, *nodes: NodeId) -> None:
-        problem = "libfaketime cannot make the clock of {} wrong"
+        problem = "cannot inject clock faults into {} with libfaketime"
         try:
             await super().start(*nodes)
         except ProcessFailed as failure:
             if CLASH in str(failure):
-                why = "the program does not start with it, because it clashes with jemalloc"
+                why = "the program does not start, because libfaketime clashes with jemalloc"
                 raise UnsupportedFault(f"{problem.format(' and '.join(nodes))}: {why}") from failure
             if isinstance(failure.__cause__, NotReady) and not self._is_set_up:
                 hint = "some programs hang with libfaketime, so try a run without clock faults"

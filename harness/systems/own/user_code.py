@@ -47,7 +47,7 @@ _NOT_THEIRS: Final = (
 """Directories of code that the user did not write: Hearsay, Python and installed packages."""
 
 BUNDLED: Final = Path(__file__).parents[1] / "bundled"
-"""The systems that come with Hearsay: their code counts as the user's."""
+"""The directory of the bundled systems.  Error messages point to lines in it, as to user code."""
 
 
 class UserCodeFailed(BadInput):
@@ -93,7 +93,7 @@ def in_time(function: Callable[..., Answer], *arguments: object, seconds: float)
     thread.start()
     thread.join(seconds)
     if not answers:
-        late = TimeoutError(f"it did not return within {seconds:g} s")
+        late = TimeoutError(f"the function did not return within {seconds:g} s")
         raise Raised(late, blocked_at(thread) or defined_at(function))
     if isinstance(answers[0], Raised):
         raise answers[0]
@@ -175,7 +175,7 @@ class UserLoop:
         return answer.value
 
     async def blocked(self) -> str:
-        """Wait until user code blocks the loop for ``BLOCKED_MAX_S``; return its location."""
+        """Wait until user code blocks the loop for ``BLOCKED_MAX_S``; return its file and line."""
         while True:
             beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
             try:
@@ -191,8 +191,8 @@ class UserLoop:
         """Cancel what still runs, and end the thread.
 
         Returns:
-            The user's line that keeps the thread from ending; it is then abandoned.  ``None`` if
-            the thread has ended.
+            ``None`` if the thread has ended. If it is stuck in the user's code, it is left running,
+            and the result names the file and line at which it is stuck.
         """
         self._is_over = True
         self._loop.call_soon_threadsafe(self._loop.stop)

@@ -1,4 +1,4 @@
-"""The form of histories in which a read of nil means "absent" rather than "unknown"."""
+"""Parse histories in which a read of nil means that the key was absent, not "value unknown"."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class NilIsAbsent:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the vocabulary of the inner form."""
+        """Return the calls that the wrapped form allows."""
         return self.form.vocabulary
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:

@@ -24,9 +24,9 @@ _FORMS: Final[tuple[Form, ...]] = (
 
 @dataclass(frozen=True, slots=True)
 class AnyForm:
-    """A placeholder that ``suited_to`` replaces by the first form that can read every call.
+    """A form for histories of unknown kind; ``suited_to`` picks the first real form that fits.
 
-    That choice is a guess, so no verdict relies on it.
+    That choice is a guess, so it is used only to display a history, never to judge it.
     """
 
     @property

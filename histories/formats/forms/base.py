@@ -40,7 +40,11 @@ class Objects:
         yield self.exchange(call, value, answered)
 
     def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
-        """Return ``call`` with its outcome; ``asked`` is the invocation's value without its key."""
+        """Pair ``call`` with its outcome; return ``LeftOut`` if the operation cannot be used.
+
+        ``asked`` is the invocation's value without its key. ``answered`` is the completion, or
+        ``None`` if the file has none.
+        """
         if answered is None or answered.type != "ok":
             return Exchange(call, unanswered(answered))
         told = self.answer(call, asked, self.split(answered)[1], answered)
@@ -51,10 +55,12 @@ class Objects:
         raise NotImplementedError
 
     def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        """Return the outcome of a call that ended "ok" with the value ``told``.
+        """Return the outcome of a call that ended "ok", or ``LeftOut`` if its answer is useless.
+
+        The arguments ``asked`` and ``told`` are the values of the invocation and the completion.
 
         Raises:
-            Unreadable: Such a call cannot have this answer.
+            Unreadable: The answer has the wrong shape for this kind of call.
         """
         return Ok()
 

@@ -90,7 +90,8 @@ class Queues(Objects):
             return
         if answered is None or answered.type == "info":
             raise Unreadable(
-                "a drain of unknown outcome may have taken any element, so no check is possible",
+                "a drain of unknown outcome may have taken any element from the queue,"
+                " so no check is possible",
                 asked,
                 "f",
             )
@@ -117,7 +118,10 @@ class Queues(Objects):
 
 
 def _collection(told: Data, nil_is_absent: bool) -> Ok | LeftOut:
-    """Return the outcome of a read of a whole set or list; ``told`` is the value returned."""
+    """Return the outcome of a read of a whole set or list, given the value that the read saw.
+
+    A read of nil saw an empty collection if ``nil_is_absent``; otherwise it is left out.
+    """
     if told is None:
         return Ok(((),)) if nil_is_absent else NIL
     return Ok((elements(told),))

@@ -57,7 +57,7 @@ class Counters(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Locks(Objects):
-    """The form of locks: ``:acquire`` and ``:release``.  The process is the owner.
+    """The form of lock tests: a process calls ``:acquire``, owns the lock, calls ``:release``.
 
     If the invocation's value is a positive integer, it is the number of permits. An acquisition may
     return a fencing token, by itself or as ``:fence`` in a map.
@@ -88,7 +88,7 @@ class Locks(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Identifiers(Objects):
-    """The form of identifiers: ``:generate``, which returns a new one."""
+    """The form of unique-ID tests, in which each ``:generate`` call returns a new identifier."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"generate-id"}))
     only_key: ClassVar = "ids"
@@ -100,5 +100,5 @@ class Identifiers(Objects):
 
     def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
         if told is None:
-            raise Unreadable("the answer must be the new identifier", answered)
+            raise Unreadable("a generate call must return the new identifier", answered)
         return Ok((scalar(told),))

@@ -15,7 +15,7 @@ from hearsay.histories.formats.forms.transactions import REGISTERS
 
 @dataclass(frozen=True, slots=True)
 class Echoes(Objects):
-    """The form of echoes: ``:echo "a"``, answered ``"a"`` or ``{:echo "a"}``.
+    """The form of echo tests: the call ``:echo "a"`` must return ``"a"`` or ``{:echo "a"}``.
 
     An echo becomes a transaction that writes its value and reads it back.  A file may also record
     that transaction directly, as ``:txn``.

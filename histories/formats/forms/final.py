@@ -1,4 +1,4 @@
-"""The form for eventually consistent systems, where only the final reads are judged."""
+"""Parse histories of eventually consistent systems, keeping only their final reads."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from hearsay.histories.call import Increment, Ok
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Exchange, Form, LeftOut, Reading, Vocabulary
 
-EARLY: Final = LeftOut("reads before the final ones, which may be stale")
+EARLY: Final = LeftOut("non-final reads, which may be stale")
 
 
 @dataclass(frozen=True, slots=True)
 class FinalReads:
-    """A wrapper around a form that drops all reads except those marked ``:final? true``.
+    """Wraps another form, and drops all reads except those marked ``:final? true``.
 
     Maelstrom writes that mark. If no entry of the file has it, all reads are kept.
     """
@@ -25,7 +25,7 @@ class FinalReads:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the vocabulary of the inner form."""
+        """Return the calls that the wrapped form allows."""
         return self.form.vocabulary
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:

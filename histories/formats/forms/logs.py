@@ -86,9 +86,9 @@ class Logs:
 
 @dataclass(frozen=True, slots=True)
 class RawLogs(Logs):
-    """The form ``Logs``, extended by reads and appends, for our own journals.
+    """The form of Hearsay's ``log`` workload: ``Logs``, plus two calls that use no offsets.
 
-    In those journals, a log may lack offsets and may grow by whole batches.
+    A read returns the whole log, and a transaction of appends adds a batch of entries.
     """
 
     vocabulary: ClassVar = Vocabulary(

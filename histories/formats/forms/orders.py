@@ -1,4 +1,4 @@
-"""The forms of tests of the order in which writes become visible."""
+"""Parse the histories of tests that check in which order writes become visible."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hearsay.histories.formats.forms.transactions import REGISTERS
 class Snapshots(Objects):
     """The base class for parsing histories in which one read returns many registers.
 
-    A file may also record these reads and writes as ``:txn`` entries.
+    Entries of the function ``:txn`` are accepted too, as ordinary transactions on registers.
     """
 
     vocabulary: ClassVar = Vocabulary(
@@ -35,12 +35,15 @@ class Snapshots(Objects):
 class Presence(Snapshots):
     """The form in which ``:write 3`` inserts a unique value, and ``:read`` returns all values.
 
-    Each value becomes a register of its own, so a read is a snapshot of all registers that are ever
-    written.
+    Each value becomes a register of its own, which holds 1 once the value is inserted, and nil
+    before. A read becomes a snapshot of all these registers.
     """
 
     written: dict[str, dict[str, None]] = field(default_factory=dict)
-    """The names of the registers that stand for each key's values, in order of first appearance."""
+    """Maps each key to the names of its registers, in order of first appearance.
+
+    Each value has one register: "k.3" holds 1 once the value 3 has been inserted at key k.
+    """
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         form = super(Presence, self).suited_to(entries, nil_is_absent=nil_is_absent)
@@ -98,7 +101,7 @@ class Subkeys(Snapshots):
                     Txn("", reads), Ok(tuple(None if value is None else 1 for value in seen))
                 )
             case HistoryEntry(type="ok") if isinstance(call, Txn):
-                return LeftOut("reads whose answer is not a key with its subkeys")
+                return LeftOut("reads whose answer is not [key [subkeys]]")
             case _:
                 return super(Subkeys, self).exchange(call, asked, answered)
 

@@ -25,7 +25,7 @@ from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabu
 from hearsay.histories.formats.forms.base import elements, in_edn, in_words, scalar, unanswered
 
 STORE: Final = ""
-"""The name of the store that all transactions are on."""
+"""The dummy ``Txn.key`` of all transactions: they share one store, which needs no name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class Transactions:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the vocabulary: transactions whose steps are reads or are named in ``writes``."""
+        """Return the allowed calls: transactions of reads and of the steps in ``self.writes``."""
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
@@ -94,7 +94,10 @@ class Transactions:
                 raise Unreadable("a transaction needs steps like [[f key value] ...]", entry)
 
     def _insertion(self, key: Data, cell: str, element: Data) -> list[list[Data]]:
-        """Return an ``:insert`` as steps: read nil from both cells of ``key``, write ``cell``."""
+        """Translate an ``:insert`` of Jepsen's predicate test into the steps of a transaction.
+
+        That test gives each key two cells, "a" and "b". An insert finds both empty, and writes one.
+        """
         cells: list[list[Data]] = [["r", f"{in_words(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{in_words(key)}.{cell}", element]]
 
@@ -135,7 +138,7 @@ _Steps: TypeAlias = list[_Append | _Read]
 class UsualOnLists(
     HistoryEntry, frozen=True, kw_only=True, gc=False, rename={"number": "index", "final": "final?"}
 ):
-    """A typed entry of a list-append history, used as a fast path; nearly all entries fit it.
+    """The usual shape of an entry in a list-append history, declared for fast decoding.
 
     It is decoded from JSON in one go, twice as fast as into generic maps and lists.  ``number`` is
     Jepsen's own index, which nearly always is the position in the file.
@@ -150,7 +153,8 @@ class UsualOnLists(
 def _usual(asked: _Steps | None, answered: _Steps | None) -> Exchange | None:
     """Convert the steps of an invocation and its "ok" completion to a transaction (fast path).
 
-    Return ``None`` if the steps are missing or differ; ``Transactions.read`` handles those cases.
+    Return ``None`` if either list is missing, or if they differ in more than the values that were
+    read. ``Transactions.read`` handles those cases.
     """
     if asked is None or answered is None or len(asked) != len(answered):
         return None

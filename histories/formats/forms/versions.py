@@ -30,9 +30,9 @@ class Versions(Objects):
     inline, as in ``[key value version]`` or ``{:key ...}``. The invocation of a get may give just
     the key.
 
-    The service's errors say more than ``:fail``: "ErrVersion" means that the version did not match,
-    "ErrNoKey" that there was no key, "ErrMaybe" that the put may have taken effect, but cannot do
-    so later.  They appear in ``:error``, or as ``:err`` in the map.
+    Three error names have a special meaning: "ErrVersion" means that the version did not match,
+    "ErrNoKey" that there was no key, "ErrMaybe" that the put may have taken effect, but only before
+    the error was returned.  They appear in ``:error``, or as ``:err`` in the map.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "put"}))
@@ -92,7 +92,7 @@ class Versions(Objects):
             raise self.unknown(asked)
         pair = _pair(value)
         if pair is None:
-            raise Unreadable("a put needs a value and the version that it replaces", asked)
+            raise Unreadable("a put needs a value and the key's expected version", asked)
         return Put(key, scalar(pair[0]), integer(pair[1], asked))
 
 

@@ -1,7 +1,8 @@
 """Read EDN (github.com/edn-format/edn) and JSON quickly, into the same plain data.
 
-Integers and strings are written alike in EDN and in JSON.  So the text is split at them (below, at
-the bars), the pieces in between are translated to JSON, and a decoder in C reads the result:
+Integers and strings are written alike in EDN and in JSON.  So only the pieces between them are
+translated to JSON, and a decoder in C reads the result.  Here is an EDN text, the same text with
+bars around the parts that are not translated, and the JSON:
 
     {:type :ok, :value [[:r 7 [1 2]]]}
     {:type :ok, :value [[:r |7| [|1 2|]]]}
@@ -41,8 +42,8 @@ _SAME_IN_JSON: Final = re.compile(
 )
 """Matches a string, or a run of integers separated by single spaces.
 
-The lookahead in the repeated group ensures that the group never fails halfway through. Python
-3.11.2 (Debian's) would wrongly keep such a partial match.
+The lookahead in the repeated group works around a bug in Python 3.11.2 (Debian's): if a repetition
+matches the space but then finds no digit, that version keeps the space in the match.
 """
 
 _TOKEN: Final = re.compile(
@@ -60,7 +61,7 @@ _FLOAT: Final = re.compile(r"\+?(-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-
 _CONTROL: Final = re.compile(r"[\x00-\x1f]")
 _COMMENT: Final = re.compile(r'"[^"\\]*+(?:\\.[^"\\]*+)*+"|\\.|;[^\n]*', re.DOTALL)
 _CLOSES: Final = {"[": "])", "(": "])", "{": "}", "#{": "}"}
-"""The brackets that may end each collection.  Lists and vectors may be mixed: both are arrays."""
+"""Maps each opening bracket to those that may close it.  "[1 2)" is accepted as an array."""
 _REMEMBERED_MAX: Final = 2**14
 
 
@@ -124,7 +125,10 @@ def _structs(compiled: bytes, usual: type[Struct]) -> list[Any]:
 
 
 def _entry(value: dict[str, Any]) -> Data:
-    """Convert a top-level JSON object from the kernel to plain data, restoring maps and sets."""
+    """Convert a top-level object of the JSON that ``edn_kernel`` wrote to plain data.
+
+    That JSON encodes an inner EDN map as ``{"": [...]}`` and a set as ``{"#": [...]}``.
+    """
     if "#" in value:
         return _plain(value)
     return {
@@ -133,7 +137,7 @@ def _entry(value: dict[str, Any]) -> Data:
 
 
 def _in_json(text: str) -> bytes:
-    """Return the values of a text as a JSON array.  Raises ValueError."""
+    """Translate EDN text to a JSON array of its values; raise ``ValueError`` at a bad token."""
     # Empty strings at both ends make sure that every second piece stands between two values.
     pieces = _SAME_IN_JSON.split(f'"" {text}\n""')
     pieces = pieces[2:-2]
@@ -158,7 +162,7 @@ def _escaped(control: re.Match[str]) -> str:
 
 
 class _Translations(dict[str, str]):
-    """A cache of JSON translations for the text between strings and integers, filled on demand."""
+    """A cache of ``_translated``: it maps pieces of EDN to JSON, and is filled on demand."""
 
     def __missing__(self, text: str) -> str:
         if len(self) > _REMEMBERED_MAX:
@@ -171,7 +175,10 @@ _BETWEEN: Final = _Translations()
 
 
 def _translated(text: str) -> str:
-    """Translate the text between two strings or integers, such as ``, :value [[:r``, to JSON."""
+    """Translate a piece of EDN, such as ``, :value [[:r``, to JSON.
+
+    A piece is what lies between one string or integer and the next.
+    """
     parts: list[str] = []
     follows_value = True
     at = int(text.startswith(":"))  # JSON has a colon right after the name of a field.
@@ -331,7 +338,7 @@ def _close(opened: list[_Open], text: str, at: int) -> None:
 
 
 def _require_readable(text: str, kind: str, at: int) -> None:
-    """Raise ``Fault`` if this string or atom cannot be read."""
+    """Raise a syntax error (``Fault``) if the token ``text``, found at ``at``, is malformed."""
     try:
         if kind == "string":
             msgspec.json.decode(_in_one(text))

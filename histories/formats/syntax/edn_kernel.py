@@ -23,7 +23,7 @@ STRANGE: Final = -1
 """The result for text that the kernel cannot translate; ``edn.values`` then takes the slow path."""
 
 GROWTH_MAX: Final = 5
-"""The most bytes of JSON that one byte of EDN may need: "{" becomes '{"":['."""
+"""One byte of EDN is translated to at most this many bytes of JSON: "{" becomes '{"":['."""
 
 _DEPTH_MAX: Final = 64
 _KEYS_MAX: Final = 32
@@ -34,7 +34,10 @@ _BLANK, _QUOTE, _OPEN, _CLOSE, _STRANGE, _ATOM = range(6)
 
 
 def _kinds() -> UInt8s:
-    """Return the kind of each byte.  An atom ends before the first byte of another kind."""
+    """Return a table that classifies the 256 byte values: blank, quote, bracket and so on.
+
+    ``_ATOM`` marks the bytes that make up numbers, keywords and symbols.
+    """
     kinds = np.full(256, _ATOM, dtype=np.uint8)
     kinds[:33] = _STRANGE
     for text, kind in ((" \t\r\n,", _BLANK), ('"', _QUOTE), ("[({", _OPEN), ("])}", _CLOSE)):
@@ -67,11 +70,12 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
     """Write the values of ``text`` as JSON, with commas between them.
 
     Args:
-        text: Whole values, one after another.
+        text: Complete EDN or JSON values, one after another.
         out: The buffer for the JSON, a few bytes longer than ``GROWTH_MAX * len(text)``.
 
     Returns:
-        The number of bytes of ``out`` that are filled, or ``STRANGE``.
+        The number of bytes of ``out`` that are filled.  ``STRANGE`` (-1) means that the text is
+        malformed, or uses syntax that only the slower parser handles.
     """
     # The kind of the open collection at each depth, and its number of items.  ``keys`` has the
     # places in ``out`` of the keys of the current entry.
@@ -136,8 +140,9 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
 def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> bool:
     """Return whether the key ``out[begin:end]`` is a string not yet used in the outermost map.
 
-    ``keys[:number]`` has the offsets in ``out`` of the earlier keys; this key is added.  The empty
-    string and strings that begin with "#" are refused, because they stand for collections.
+    ``keys[:number]`` has the offsets in ``out`` of the earlier keys; this key is added. Also return
+    false for "" and for keys that begin with "#". They could be confused with ``{"": [...]}`` and
+    ``{"#": [...]}``, which encode inner maps and sets in the output.
     """
     if number == _KEYS_MAX or out[begin] != 34 or out[begin + 1] in (34, 35):
         return False

@@ -48,19 +48,25 @@ from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.pairing import UNFINISHED, pair
 
 _BLOCK: Final = 2**22
-"""The number of bytes read at a time. The tables are enlarged before each block is scanned."""
+"""The number of bytes of the journal that are read and scanned at a time."""
 
 _LINE_BYTES_MIN: Final = 64
 """A lower bound on the bytes of an invocation or completion line, used to size the tables."""
 
 _STRANGE_SHARE_MAX: Final = 0.05
-"""If the kernel fails on more than this share of the lines, ``read_journal`` is faster."""
+"""The largest share of lines that the kernel may leave to Python because it cannot parse them.
+
+Beyond that, scanning is given up, since reading the whole file with ``read_journal`` is faster.
+"""
 
 _ANSWERS_MIN: Final = np.array([not answers_with(call, 0) for call in SAMPLES], dtype=np.uint8)
 _ANSWERS_MAX: Final = np.array([answers_with(call, 1) for call in SAMPLES], dtype=np.uint8)
 _OK, _INFO = OUTCOMES.index("ok"), OUTCOMES.index("info")
 _UNSPELLED: Final = b"-0.0"
-"""A journal with this value is declined: it equals 0.0, but would get a different number."""
+"""A journal that contains this text is left to ``read_journal``.
+
+The scanner compares values by their spelling, so it would treat -0.0 and 0.0 as different.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -322,7 +328,7 @@ def _decoded(tables: _Tables) -> tuple[Value, ...]:
 
 
 def _require_laws(columns: Columns, tables: _Tables) -> None:
-    """Check the laws of ``Op`` that the kernel does not; raise ``_Declined`` if one is broken."""
+    """Raise ``_Declined`` if one of the ``Op`` invariants that the kernel skips is broken."""
     count = tables.rows
     called = tables.longs[scanner.CALLED_BY, :count]
     answered = tables.longs[scanner.ANSWERED_BY, :count]

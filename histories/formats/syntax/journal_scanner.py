@@ -6,10 +6,13 @@ reason is called a *text*; each distinct text gets a number. The results go into
 ``longs``, ``smalls`` and ``bytes_``, which have a column for each operation. For example:
 
     {"event":"invoked","time":9,"op":3,"process":1,"call":{"f":"write","key":"k7","value":5}}
-    column 3 of longs: 9, 9, 1 ...; of smalls: the numbers of "k7" and 5; of bytes_: write, info
+
+This line sets ``longs[INVOKED, 3]`` to 9 and ``longs[PROCESS, 3]`` to 1. Column 3 of ``smalls``
+gets the numbers of the texts "k7" and 5. Column 3 of ``bytes_`` gets the codes for "write" and for
+the outcome "info", which stands until the completion is read.
 
 The caller must check that every text is encoded exactly as ``JournalWriter`` would encode it, so
-that different texts mean different values. The caller must also check the laws of ``Op``.
+that different texts mean different values. The caller must also check the invariants of ``Op``.
 """
 
 from __future__ import annotations
@@ -23,19 +26,23 @@ from numba import njit
 from hearsay.histories.columns import FUNCTIONS, NO_VALUE, OUTCOMES, Int32s, Int64s, UInt8s
 
 INVOKED, COMPLETED, PROCESS, CALLED_BY, ANSWERED_BY = range(5)
-"""Rows of ``longs`` (int64).
+"""Row indices into ``longs``, the scanner's int64 table with a column for each operation.
 
-They are the times of invocation and completion in nanoseconds, the process, and the positions of
-both events in the journal (``ANSWERED_BY`` is ``NO_VALUE`` while the operation is open).
+The rows hold the times of invocation and completion in nanoseconds, the process, and the positions
+of both events in the journal (``ANSWERED_BY`` is ``NO_VALUE`` while the operation is open).
 """
 
 KEY, ARGUMENT, EXPECTED, RESULT, REASON = range(5)
-"""Rows of ``smalls`` (int32).  A cell has a text's number (``intern_text``), or ``NO_VALUE``."""
+"""Row indices into ``smalls``, the scanner's int32 table with a column for each operation.
+
+A cell holds the number that ``intern_text`` gave to the JSON of that field, or ``NO_VALUE``.
+"""
 
 FUNCTION, OUTCOME, ANSWERS = range(3)
-"""Rows of ``bytes_`` (uint8).
+"""Row indices into ``bytes_``, the scanner's uint8 table with a column for each operation.
 
-They are an index into ``FUNCTIONS``, an index into ``OUTCOMES``, and the number of values returned.
+Row ``FUNCTION`` holds indices into ``FUNCTIONS``, row ``OUTCOME`` indices into ``OUTCOMES``, and
+row ``ANSWERS`` the number of values that each operation returned.
 """
 
 ROWS, EVENTS, TEXTS, BYTES, LATEST = range(5)
@@ -67,7 +74,10 @@ _FIELDS: Final = {
     "generate-id": (),
     "put": (("value", ARGUMENT), ("version", EXPECTED)),
 }
-"""Maps each function to its fields after "key", in line order, as (name, row in ``smalls``)."""
+"""Maps each function to the JSON fields that follow "key" in its calls, in the order written.
+
+Each field is (its name, the row of the table ``smalls`` that receives its value).
+"""
 
 
 def _text(text: str) -> UInt8s:
@@ -195,7 +205,8 @@ def _value_end(line: UInt8s, at: int) -> int:
 def _slot(text: UInt8s, begin: int, end: int, slots: int) -> int:
     """Return the index for ``text[begin:end]`` in a hash table of size ``slots``, by FNV-1a.
 
-    The upper half of the hash is folded into the lower, because ``slots`` is a power of two.
+    The size is a power of two, so only the low bits of the hash are used. The high bits are mixed
+    into them first.
     """
     code = np.uint64(14695981039346656037)
     for i in range(begin, end):
@@ -220,9 +231,9 @@ def intern_text(
         line: Holds the text.
         begin: The offset of the text's first byte.
         end: The offset after its last byte.
-        state: ``TEXTS`` and ``BYTES`` count the stored texts and bytes; both are updated.
+        state: ``state[TEXTS]`` and ``state[BYTES]`` count what is stored; both are updated.
         kept: All stored texts, concatenated, with a comma after each.
-        ends: ``ends[i]`` is the offset in ``kept`` at which text i begins.
+        ends: Text i and its comma are ``kept[ends[i] : ends[i + 1]]``.
         slots: A hash table with open addressing, its size a power of two; -1 marks a free place.
     """
     slot = _slot(line, begin, end, slots.size)
@@ -273,23 +284,24 @@ def scan(
 ) -> tuple[int, int]:
     """Read the events of ``lines[begin:end]``, which ends in a newline.
 
-    The caller must make all tables large enough for these lines.
+    The caller must make the arrays from ``longs`` to ``slots`` large enough for these lines.
 
     Args:
         lines: Whole lines of a journal.
         begin: The offset at which to begin.
         end: The offset at which to stop.
         state: Shape (5,), see ``ROWS``; updated in place.
-        longs: Shape (5, capacity), see ``INVOKED``.
-        smalls: Shape (5, capacity), see ``KEY``.
-        bytes_: Shape (3, capacity), see ``FUNCTION``.
+        longs: Shape (5, capacity); receives times and processes (see ``INVOKED``).
+        smalls: Shape (5, capacity); receives keys and values (see ``KEY``).
+        bytes_: Shape (3, capacity); receives functions and outcomes (see ``FUNCTION``).
         kept: The bytes of the stored texts, see ``intern_text``.
         ends: The offsets of the texts in ``kept``.
         slots: The hash table of the texts.
 
     Returns:
-        (offset, status). The status is 0 if the scan reached ``end``. Otherwise it is ``STRANGE``
-        or ``UNLAWFUL``, and the offset is the start of the line that stopped the scan.
+        (offset, status). The status is 0 if the scan reached ``end``. Otherwise the offset is the
+        start of a line that the kernel cannot parse (status ``STRANGE``), or that contradicts
+        earlier lines (``UNLAWFUL``).
     """
     at = begin
     while at < end:

@@ -68,8 +68,8 @@ class ClientRules:
     def answer_when_deposed(self, position: Position) -> Lost | Results | Unavailable | None:
         """Return the answer to a client whose entry was not committed when our leadership ended.
 
-        The answer is ``Lost``, because a later leader may still commit the entry (Ongaro 2014,
-        6.3). An override may return ``None`` to keep the client waiting.
+        The answer is "outcome unknown" (``Lost``), because a later leader may still commit the
+        entry (Ongaro 2014, 6.3). An override may return ``None`` to keep the client waiting.
         """
         del position
         return Lost("leadership ended before the entry was committed")
@@ -79,7 +79,7 @@ class ClientRules:
         return leader
 
     def forwarded(self, put: PutEntries) -> PutEntries:
-        """Return the request to forward: ``put`` unchanged, so that retries are recognized."""
+        """Return the write to forward to the leader: unchanged, so that retries are recognized."""
         return put
 
     def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
@@ -101,14 +101,17 @@ class ClientRules:
         return value
 
     def changes_of_refused(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
-        """Return which ``changes`` survive when their transaction is refused: none (atomicity)."""
+        """Return the writes to keep when a transaction is refused halfway.
+
+        Atomicity demands that there are none; only mutants keep some.
+        """
         del changes
         return {}
 
     def reads_applied_state(self, consistency: Consistency) -> bool:
-        """Return whether any node may answer a read with ``consistency`` from its local state.
+        """Return whether a read of this consistency level is answered from local state alone.
 
-        See PROTOCOL rule 9.
+        Followers answer such reads too, without asking any other node (PROTOCOL rule 9).
         """
         return consistency is Consistency.LOCAL
 
@@ -128,24 +131,26 @@ class ClientRules:
         return now
 
     def lease_length(self, promise: Nanos, clock_drift_max_ppm: int) -> Nanos:
-        """Return how long a lease lasts if followers withhold their votes for ``promise`` ns.
+        """Return how long the leader's lease lasts, in nanoseconds.
 
-        The lease must expire before the followers' promises do, even if their clocks are faster by
-        the maximum drift: lease * (1 + drift) < promise (Ongaro 2014, 6.4.1).
+        ``promise`` is the time for which followers refuse to elect another leader. The lease must
+        expire first, even if their clocks are faster by the maximum drift: lease * (1 + drift) <
+        promise (Ongaro 2014, 6.4.1).
         """
         return Nanos(promise * (PPM - clock_drift_max_ppm) // PPM)
 
     def knows_commit_point(self, commit: Position, term: Term) -> bool:
         """Return whether a leader knows what is committed.
 
-        It knows that once an entry of its own term is committed (Ongaro 2014, 6.4).
+        A new leader must first commit an entry of its own term (Ongaro 2014, 6.4).
         """
         return commit.term == term
 
     def read_index(self, commit: LogIndex, applied: LogIndex) -> LogIndex:
-        """Return the index that must be applied before a read is answered.
+        """Return the index that must be applied before a read is answered: the commit index.
 
-        That is the commit point, once the leader knows it (Ongaro 2014, 6.4).
+        The leader calls this only after committing an entry of its own term; until then, reads wait
+        (Ongaro 2014, 6.4).
         """
         del applied
         return commit

@@ -99,21 +99,21 @@ class WakeAt:
 
 @dataclass(frozen=True, slots=True)
 class CallAnswered:
-    """The operation took effect exactly once and this is its answer (law 1)."""
+    """The operation took effect exactly once, and ``reply`` is its answer."""
 
     reply: Results | Values | LogEntries
 
 
 @dataclass(frozen=True, slots=True)
 class CallRefused:
-    """The operation has not been executed and never will be (law 2)."""
+    """The operation has not been executed and never will be."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class CallTimedOut:
-    """The operation may have been executed, or may yet be (law 3); the session is dead."""
+    """The operation may have been executed, or may yet be. The session cannot be used again."""
 
     reason: str
 
@@ -148,11 +148,15 @@ class Retries(Enum):
     """
 
     NONE = "none"
-    """Retry only refused requests. A transmission of unknown fate ends the operation: immediately
-    if the connection broke, otherwise at its deadline.
+    """Never resend a request that may have been executed; only refused requests are sent again.
+
+    The operation times out instead: at once if the connection broke, otherwise at its deadline.
     """
     EXACTLY_ONCE = "exactly-once"
-    """Also retry requests that may have been executed, under the same identity (law 5)."""
+    """Also resend requests that may have been executed.
+
+    A resent write keeps its client ID and sequence number, so the cluster executes it only once.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,8 +181,9 @@ class ClientSession:
     """The session of one client. It corresponds to exactly one process in the history.
 
     Every operation is first sent to the node ``contact``, even if the leader is known. Otherwise
-    clients would never ask a node that wrongly believes it is the leader. ``policy`` can make the
-    contact change. The caller must carry out the returned effects in order.
+    clients would never ask a node that wrongly believes it is the leader. A ``ClientPolicy`` may
+    choose a new first node for each operation. The caller must carry out the returned effects in
+    order.
     """
 
     def __init__(
@@ -210,7 +215,10 @@ class ClientSession:
 
     @property
     def dead(self) -> bool:
-        """Return whether an operation timed out (law 4)."""
+        """Return whether the session is unusable, because one of its operations timed out.
+
+        That operation may still take effect, so the same client must not begin another.
+        """
         return self._dead
 
     @property
@@ -219,8 +227,8 @@ class ClientSession:
         return self._asked
 
     def begin(self, request: Request, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Start an operation. The session must be neither busy nor dead."""
-        assert not self._dead, f"{self.client} timed out and is retired"
+        """Start an operation. No earlier operation may be in progress, or have timed out."""
+        assert not self._dead, f"{self.client} is retired: it must not call again after a time-out"
         assert self._operation is None, f"{self.client} has an operation in flight"
         match request:
             case Execute(commands=commands):
@@ -242,7 +250,7 @@ class ClientSession:
         return self._transmit(self._operation, now)
 
     def receive(self, message: Message, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Handle a reply. Replies to transmissions of other operations are ignored."""
+        """Handle a reply. It is ignored unless it belongs to the operation in progress."""
         operation = self._operation
         if operation is None or message.request not in operation.sent:
             return ()
@@ -355,8 +363,8 @@ class ClientSession:
     def _hop(self, operation: _Operation, target: NodeId, now: Nanos) -> tuple[SessionEffect, ...]:
         """Send the request to ``target`` now, or back off first if it was redirected too often.
 
-        The limit is as many immediate retries (*hops*) in a row as there are nodes. It prevents a
-        busy loop between two nodes that each believe the other leads.
+        In a cluster of n nodes, we back off after n immediate retries (*hops*) in a row. This
+        prevents a busy loop between two nodes that each believe the other leads.
         """
         if operation.hops >= len(self._nodes):
             return self._back_off(operation, target, now)
@@ -409,7 +417,7 @@ class _Operation:
 
 
 def _fits(question: Body, reply: Results | Values | LogEntries) -> bool:
-    """Return whether ``reply`` has the right type and shape for ``question`` (law 9)."""
+    """Return whether ``reply`` has the right type and shape to answer ``question``."""
     match question, reply:
         case PutEntries(commands=commands), Results(results=results):
             return len(results) == len(commands)

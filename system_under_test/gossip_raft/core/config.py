@@ -23,7 +23,7 @@ A node spends about 50 us on each operation and handles no messages meanwhile. A
 as large would block the leader long enough to cause an election.
 """
 OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
-"""The limit on uncommitted operations: one request of maximum size leaves room for others."""
+"""The limit on uncommitted operations: twice the largest request, so that others fit beside it."""
 
 
 class Heartbeats(Enum):

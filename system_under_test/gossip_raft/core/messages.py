@@ -75,8 +75,9 @@ class Digest(Struct, frozen=True, order=True):
 class Heartbeat(Struct, frozen=True):
     """HeartbeatRPC: carries gossip in its envelope (``Message``); the reply shows the link works.
 
-    If ``probe`` is set, the sender suspects that node to be down. The receiver sends the suspect a
-    heartbeat and, if it gets an answer, sends one back to the sender (SWIM, DSN 2002, 3.1).
+    If ``probe`` is set, the sender suspects that node to be down. The receiver then sends the
+    suspect a heartbeat. If the suspect answers, the receiver passes the news on in a heartbeat to
+    the original sender (SWIM, DSN 2002, 3.1).
     """
 
     probe: NodeId | None = None
@@ -87,9 +88,10 @@ class HeartbeatReply(Struct, frozen=True):
 
 
 class RequestVote(Struct, frozen=True):
-    """RequestVoteRPC. ``term`` is the term of the election (own term + 1 for a pre-vote).
+    """RequestVoteRPC: a candidate asks for a vote in the election for ``term``.
 
-    ``transfer`` says that the leader itself asked for the election, after giving up its lease.
+    In a pre-vote, ``term`` is the candidate's current term + 1. ``transfer`` is true if the leader
+    asked the candidate to take over, so that voters need not respect the leader's lease.
     """
 
     term: Term
@@ -169,11 +171,11 @@ class PullSnapshot(Struct, frozen=True):
 
 
 class SnapshotChunk(Struct, frozen=True, kw_only=True):
-    """A part of a snapshot's image, from byte ``offset`` on.
+    """A part of a snapshot's image (the serialized state machine), from byte ``offset`` on.
 
     The whole image has ``total`` bytes and the digest ``digest``. If the source no longer has the
-    snapshot that was asked for, it sends the beginning of another one. ``log_digest`` and
-    ``membership`` belong to the snapshot.
+    snapshot that was asked for, it sends the beginning of another one. ``position``, ``log_digest``
+    and ``membership`` are the other fields of the ``Snapshot``; every chunk repeats them.
     """
 
     position: Position
@@ -186,7 +188,10 @@ class SnapshotChunk(Struct, frozen=True, kw_only=True):
 
 
 class UpdatePosition(Struct, frozen=True):
-    """UpdatePositionRPC: reports log positions, as gossip records in its envelope (``Message``)."""
+    """UpdatePositionRPC: tells a sync source how far the logs of its pullers reach.
+
+    The body is empty: the positions are part of the gossip that every ``Message`` carries.
+    """
 
 
 class UpdatePositionReply(Struct, frozen=True):
@@ -210,7 +215,8 @@ class Consistency(Enum):
     """The guarantee that the answer to a read gives (PROTOCOL rule 9).
 
     ``LEASE`` promises the same as ``LINEARIZABLE``, but only while clocks drift no further apart
-    than the nodes are configured for. ``LOCAL`` is whatever the node has applied.
+    than the nodes are configured for. ``LOCAL`` returns the asked node's own state, which may be
+    stale.
     """
 
     LINEARIZABLE = "linearizable"
@@ -298,7 +304,10 @@ class Values(Struct, frozen=True):
 
 
 class LogEntries(Struct, frozen=True):
-    """The answer to ``ReadLog``. ``compacted`` counts the raw commands that are no longer kept."""
+    """The answer to ``ReadLog``: raw entries, and the last index that the node has applied.
+
+    ``compacted`` says how many older ``Raw`` commands the node has dropped to save space.
+    """
 
     entries: tuple[Entry, ...]
     applied: LogIndex
@@ -328,7 +337,10 @@ class Lost(Struct, frozen=True):
 
 
 class Forwarded(Struct, frozen=True):
-    """The request was passed on to ``leader``, which will answer to ``acknowledge_to``."""
+    """The write was passed on to ``leader``; its result will arrive in a separate message.
+
+    The leader sends it to the address in the request's field ``acknowledge_to``.
+    """
 
     leader: NodeId
 
@@ -378,7 +390,7 @@ Body: TypeAlias = PeerRequest | PeerReply | ClientRequest | ClientReply | AckEnt
 BETWEEN_NODES: Final = frozenset(get_args(PeerRequest | PeerReply))
 PEER_REPLIES: Final = frozenset(get_args(PeerReply))
 FROM_CLIENTS: Final = frozenset(get_args(ClientRequest))
-"""These three sets classify message bodies: ``type(body) in`` is faster than ``isinstance``."""
+"""The types of clients' requests, as a set: a lookup in it is faster than ``isinstance``."""
 
 HEARTBEAT: Final = Heartbeat()
 HEARTBEAT_REPLY: Final = HeartbeatReply()
@@ -391,10 +403,10 @@ class Message(Struct, frozen=True):
        the same ID. A node's IDs start at incarnation * 2**32 + 1 and fit in 64 bits.
     2. ``term`` and ``gossip`` show the sender's durable state when the message left, even if the
        body was written earlier. Clients send term 0 and no gossip, and get no gossip.
-    3. ``gossip`` holds the sender's own record, plus any records that the target may lack.
-       ``digest`` always starts with the digest of the sender's own record. A heartbeat adds the
-       digests of all other records. A heartbeat reply adds only those that are newer than the
-       target's, and the digest of the target's own record.
+    3. ``gossip`` holds records, each with the state of one node: the sender's own, and any that the
+       target may lack. ``digest`` says which versions of records the sender has, starting with its
+       own. A heartbeat lists all of them. A heartbeat reply lists only those that are newer than
+       the target's, and the one about the target itself.
     4. ``hears`` says whether the sender has recently received a message from the target.
     """
 

@@ -80,11 +80,12 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class Node:
     """A consensus node. Input enters by ``step`` and ``tick``, output leaves by ``take_ready``.
 
-    1. The host obeys each ``Ready`` in the order of its effects before it passes on other input,
-       and calls ``persisted`` and ``apply`` where the effects say so.
+    1. The output is a batch of effects, a ``Ready``. The host carries them all out, in order,
+       before giving the node more input. It calls ``persisted`` and ``apply`` where the effects say
+       so.
     2. The host keeps calling ``take_ready`` until it gets a ``Ready`` whose ``is_last`` is true.
     3. ``now`` never goes back.
-    4. After an ``InvariantViolation`` the node is unusable: none of its effects may be obeyed.
+    4. After an ``InvariantViolation`` the node is unusable: none of its effects may be carried out.
     """
 
     def __init__(
@@ -115,7 +116,7 @@ class Node:
         self._handed_over = state.applied
         self._log_seen: tuple[LogIndex, Position | None] = (LogIndex(0), None)
         self._told: tuple[Term, Position] | None = None
-        """The term and the end of the log that were last reported to other nodes."""
+        """The (term, last log position) that we most recently reported to other nodes."""
 
     @property
     def status(self) -> Status:
@@ -141,7 +142,10 @@ class Node:
 
     @property
     def peers(self) -> tuple[NodeId, ...]:
-        """Return the other members; if this node is not a member, also the configured members."""
+        """Return the other members of the cluster.
+
+        If this node is not a member itself, also include the initial members in ``config.members``.
+        """
         return self._state.peers
 
     @property
@@ -173,7 +177,8 @@ class Node:
         """Handle one message. Its effects are in the next ``Ready``.
 
         Raises:
-            InvariantViolation: See law 4.
+            InvariantViolation: The node reached a state that the protocol rules out, and must not
+                be used any more.
         """
         self._state.now = now
         if message.source in self._gossip.peers:
@@ -196,7 +201,7 @@ class Node:
             self._gossip.tick(self._quorum.to_be_asked())
 
     def persisted(self) -> None:
-        """Note that the ``Persist`` of the last ``Ready`` is on stable storage."""
+        """Note that the disk write requested by the last batch of effects is now durable."""
         self._state.persisted()
         self._elections.persisted()
         self._quorum.count()
@@ -225,7 +230,7 @@ class Node:
     # --- out -------------------------------------------------------------------
 
     def take_ready(self) -> Ready:
-        """Return the effects to obey now; the result is falsy if there are none."""
+        """Return the effects that the host must carry out now; falsy if there are none."""
         state, outbox = self._state, self._state.outbox
         self._proceed()
         wake_at = min(
@@ -300,7 +305,7 @@ class Node:
     ) -> tuple[Message, ...]:
         """Turn each (target, request ID, body) into a ``Message`` with our current term and gossip.
 
-        Append trace events to ``told`` for the votes and the log position that the messages reveal.
+        If the messages reveal a vote or a new log position, add a trace event to the list ``told``.
         """
         state, peers = self._state, self._gossip.peers
         own, term = state.id, state.term

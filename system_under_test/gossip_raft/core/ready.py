@@ -81,7 +81,7 @@ class Ready(Struct, frozen=True):
 
     @property
     def is_last(self) -> bool:
-        """Return whether no further ``Ready`` follows this one until the node gets new input."""
+        """Return whether this is the last batch of effects until the node gets new input."""
         return self.persist is None and not self.committed
 
     def __bool__(self) -> bool:

@@ -1,4 +1,4 @@
-"""Every decision of the protocol, one small method each, with its source.
+"""Every decision of the protocol, one small method each, with the paper or rule that it follows.
 
 Decisions about clients' requests are in ``client_rules``.
 
@@ -37,11 +37,11 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.names import Nanos, NodeId
 
 GAIN_MIN: Final = Nanos(1_000_000)
-"""The smallest gain in round-trip time that counts: scheduling alone causes smaller differences."""
+"""A node switches to a nearer sync source only if the round trip shrinks by at least this much."""
 
 
 class Rules(ClientRules):
-    """The correct decisions."""
+    """The decisions of a correct node, such as whom to vote for. Mutants override single ones."""
 
     # --- terms and votes -------------------------------------------------------
 
@@ -102,8 +102,10 @@ class Rules(ClientRules):
     def grants_pre_vote(
         self, request: RequestVote, term: Term, last: Position, *, leader_is_recent: bool
     ) -> bool:
-        """Return whether we would vote for the candidate, and have no sign of a live leader
-        ourselves (Ongaro 2014, 9.6 and 4.2.3)."""
+        """Return whether to grant a pre-vote (Ongaro 2014, 9.6 and 4.2.3).
+
+        We refuse if we recently heard of a live leader, or would refuse the real vote.
+        """
         return (
             request.term > term
             and not leader_is_recent
@@ -123,7 +125,7 @@ class Rules(ClientRules):
         return False
 
     def may_have_promised(self, incarnation: Incarnation) -> bool:
-        """Return whether we have restarted, and so may have forgotten a lease promise."""
+        """Return whether this node has restarted, and so may have forgotten a lease it granted."""
         return incarnation > 1
 
     def is_bound(self, request: RequestVote, now: Nanos, promised_until: Nanos) -> bool:
@@ -137,9 +139,9 @@ class Rules(ClientRules):
     def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
         """Return whether to campaign again after a pre-vote round that was not won.
 
-        We do not if one of ``others``, the log ends of reachable nodes, is newer than ours: that
-        node would refuse again, and may be unable to campaign. We pull its entries first (PROTOCOL
-        D6).
+        Not if a reachable node has a newer log (``others`` are their log ends): we pull its entries
+        first. It would keep refusing us, and if it is not a voter, it cannot win either, so there
+        might never be a leader (PROTOCOL D6).
         """
         return all(own_last >= other for other in others)
 
@@ -169,7 +171,7 @@ class Rules(ClientRules):
     def minds_silence(self, term: Term) -> bool:
         """Return whether to campaign when the leader was silent for a whole election timeout.
 
-        Nodes do so in every term (Raft 5.2).
+        A correct node always does (Raft 5.2); ``term`` is passed only for mutants.
         """
         del term
         return True
@@ -202,26 +204,26 @@ class Rules(ClientRules):
         return contacts >= self.quorum_size(members)
 
     def confirms_leadership(self, confirmations: int, members: int) -> bool:
-        """Return whether a majority confirms the leader (Ongaro 2014, 6.4).
+        """Return whether a majority confirms the leader, so that it may answer a read.
 
-        ``confirmations`` counts the leader and the nodes that answered, in its term, a heartbeat
-        sent after the read arrived.
+        ``confirmations`` counts the leader, and the voters in its term that answered a heartbeat
+        sent after the read arrived or, for a lease read, recently enough (Ongaro 2014, 6.4).
         """
         return confirmations >= self.quorum_size(members)
 
     def is_leader_evidence(self, record: GossipRecord, term: Term) -> bool:
-        """Return whether the leader of ``term`` wrote ``record`` (PROTOCOL D8.3)."""
+        """Return whether a gossip record shows that its author leads ``term`` (PROTOCOL D8.3)."""
         return record.term == term and record.leader == record.node
 
     def has_stepped_down(self, record: GossipRecord) -> bool:
-        """Return whether the new record of our leader says that it no longer leads."""
+        """Return whether our leader's latest gossip record says that it no longer leads."""
         return record.leader != record.node
 
     def is_contact(self, record: GossipRecord | None, term: Term, *, hears: bool) -> bool:
         """Return whether a peer's message counts as contact for the leader's quorum check.
 
-        It does if the peer ``hears`` the leader, and its ``record`` shows that it is in the
-        leader's ``term`` and not recovering.
+        The leader's messages must reach the peer, too (``hears``). The peer's gossip record must
+        show that it is in the leader's term, and is not recovering from a lost disk.
         """
         return (
             record is not None
@@ -233,8 +235,8 @@ class Rules(ClientRules):
     def is_asked_directly(self, silent: Nanos, election_timeout: Nanos) -> bool:
         """Return whether the leader must send an extra heartbeat to a silent voter.
 
-        ``silent`` is the time since the voter's last contact. Half a timeout is the limit, as
-        gossip picks peers in random order and may skip one for a whole timeout (PROTOCOL D6, D9).
+        It must after half an election timeout without contact. Random gossip alone may skip a voter
+        for a whole timeout, and the leader might then step down needlessly (PROTOCOL D6, D9).
         """
         return 2 * silent >= election_timeout
 
@@ -249,7 +251,7 @@ class Rules(ClientRules):
         return old
 
     def retelling_is_news(self) -> bool:
-        """Return whether receiving an unchanged record again proves that its author is alive.
+        """Return whether getting the same gossip record again proves that its author is alive.
 
         It does not (PROTOCOL D8.3). The node calls this once, at startup, and caches the result.
         """
@@ -263,7 +265,7 @@ class Rules(ClientRules):
         return silent > patience
 
     def is_unreachable(self, waited: Nanos, request_timeout: Nanos) -> bool:
-        """Return whether a node is unreachable, ``waited`` nanoseconds after it was probed.
+        """Return whether our probes of a node are unanswered for so long that it is unreachable.
 
         We then stop pulling from it, but quorums do not shrink (SWIM, 3.1; PROTOCOL D9).
         """
@@ -335,13 +337,13 @@ class Rules(ClientRules):
     def pull_patience(self, usual: Nanos | None, least: Nanos, most: Nanos) -> Nanos:
         """Return how long to wait before repeating a pull that should be answered immediately.
 
-        ``usual`` is an upper estimate of the source's response time, so a later answer is probably
-        lost (RFC 6298). It is clamped between ``least`` and ``most``; ``None`` gives ``most``.
+        We wait for ``usual``, an upper estimate of the source's response time (RFC 6298), but at
+        least for ``least`` and at most for ``most``. Without an estimate, we wait for ``most``.
         """
         return most if usual is None else min(max(usual, least), most)
 
     def has_room_for_child(self, others: int, children_max: int | None) -> bool:
-        """Return whether a node that has ``others`` pullers may get one more (PROTOCOL D3)."""
+        """Return whether a node may serve one more puller; ``others`` is how many it has."""
         return children_max is None or others < children_max
 
     def may_chain_at(self, depth: int, depth_max: int | None) -> bool:
@@ -349,29 +351,28 @@ class Rules(ClientRules):
         return depth_max is None or depth <= depth_max
 
     def may_pull(self, *, follows: bool) -> bool:
-        """Return whether to take entries from others, which leaders and candidates do not
-        (Raft 5.3)."""
+        """Return whether this node may pull entries: only followers may (Raft 5.3)."""
         return follows
 
     def may_pull_from(self, *, pulls_from_us: bool) -> bool:
-        """Return whether a node may be our source.
+        """Return whether this node may choose a certain other node as its sync source.
 
-        It may not if it pulls from us, because nodes that pull in a circle would wait forever
-        (PROTOCOL D3).
+        It may not if the other node already pulls from this one, because nodes that pull in a
+        circle would wait forever (PROTOCOL D3).
         """
         return not pulls_from_us
 
     def pull_timeout(self, timeout: Nanos) -> Nanos:
-        """Return how long the answer to a pull may be overdue before we give up on its source.
+        """Return how long to wait for the answer to a pull, on top of its long-polling time.
 
-        The node calls this once, at startup, and caches the result.
+        A correct node uses the configured ``timeout``. It calls this once, at startup.
         """
         return timeout
 
     def ends_wait(self, asked: Position, last: Position, asker: Term, term: Term) -> bool:
-        """Return whether to answer a waiting pull now, before its deadline.
+        """Return whether to answer a waiting pull now, because we have news for the puller.
 
-        We do once our ``last`` or ``term`` differs from the puller's (``asked`` and ``asker``).
+        ``asked`` and ``asker`` are the puller's log end and term; ``last`` and ``term`` are ours.
         """
         return last != asked or term != asker
 
@@ -386,11 +387,11 @@ class Rules(ClientRules):
         return asked == held
 
     def batch_limits(self, entries_max: int, bytes_max: int) -> tuple[int, int]:
-        """Return the most entries and bytes in one answer to a pull: the configured limits."""
+        """Return the limits on one answer to a pull, as (number of entries, bytes)."""
         return entries_max, bytes_max
 
     def entries_taken(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
-        """Return the entries to append, unchanged: only a leader defines them (Raft 5.3)."""
+        """Return the pulled entries to append; only mutants alter them (Raft 5.3)."""
         return entries
 
     def accepts_pulled_entries(
@@ -398,7 +399,7 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether pulled entries extend our log exactly where it ends (PROTOCOL rule 4).
 
-        The terms do not matter: log matching makes any source safe (D3).
+        The current terms of both nodes are ignored: log matching makes any source safe.
         """
         del source_term, term
         return previous == own_last
@@ -413,9 +414,9 @@ class Rules(ClientRules):
     # --- commitment ------------------------------------------------------------
 
     def counts_toward_commit(self, record: GossipRecord, term: Term) -> bool:
-        """Return whether the leader of ``term`` may count ``record.last`` towards a commit.
+        """Return whether the leader of ``term`` may count a peer's log end towards a commit.
 
-        Both the record and its last entry must be from that term (PROTOCOL rule 6, D4).
+        The peer's gossip record and its last entry must both be of that term (PROTOCOL rule 6, D4).
         """
         return (
             record.term == term and record.last.term == term and not self.is_out_of_quorums(record)
@@ -454,17 +455,20 @@ class Rules(ClientRules):
     # --- snapshots and recovery --------------------------------------------------
 
     def compaction_point(self, applied: LogIndex, last: LogIndex) -> LogIndex:
-        """Return the index of a snapshot taken now: the last one applied, which is therefore
-        committed (PROTOCOL rule 11; Ongaro 2014, 5.1)."""
+        """Return the log index at which to take a snapshot: that of the last applied entry.
+
+        So a snapshot holds only committed entries (PROTOCOL rule 11; Ongaro 2014, 5.1).
+        """
         del last
         return applied
 
     def membership_in_snapshot(
         self, there: Membership, before: Membership, initial: Membership
     ) -> Membership:
-        """Return the membership to store in a snapshot: ``there``, the one at its position.
+        """Return the membership to store in a snapshot: the one in force at its last entry.
 
-        ``before`` applied one entry earlier, ``initial`` when the cluster began (PROTOCOL rule 11).
+        That is ``there`` (PROTOCOL rule 11). The other two arguments are older memberships, which
+        only mutants use.
         """
         del before, initial
         return there
@@ -497,9 +501,9 @@ class Rules(ClientRules):
     def membership_after_snapshot(
         self, stored: Membership, own: Membership, *, is_committed: bool
     ) -> Membership:
-        """Return the membership to use after a snapshot replaced our log: the ``stored`` one.
+        """Return the membership to use after a snapshot replaced our log: the snapshot's.
 
-        ``own`` is our previous membership; ``is_committed`` says whether we knew it was committed.
+        Only mutants use ``own``, our previous membership, and whether that was committed.
         """
         del own, is_committed
         return stored
@@ -507,16 +511,16 @@ class Rules(ClientRules):
     def is_out_of_quorums(self, record: GossipRecord) -> bool:
         """Return whether the node that wrote ``record`` is excluded from all quorums.
 
-        It is while it recovers from a lost disk, because it has forgotten its votes and
-        acknowledgements (PROTOCOL rule 12).
+        A node is excluded while it recovers from a lost disk, because it has forgotten its votes
+        and acknowledgements (PROTOCOL rule 12).
         """
         return record.recovering
 
     def may_vote(self, term: Term, abstains: Term, *, recovering: bool) -> bool:
         """Return whether we may vote in ``term``.
 
-        We may not while recovering from a lost disk, nor in terms up to ``abstains``, in which we
-        may have forgotten a vote (PROTOCOL D8.6).
+        We may not while recovering from a lost disk. Afterwards ``abstains`` is the last term in
+        which we may have cast a forgotten vote, and we vote only in later ones (PROTOCOL D8.6).
         """
         return not recovering and term > abstains
 
@@ -554,10 +558,10 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
-        We do if its highest term (``seen``) is not above ours, because our log may lag (Ongaro
-        2014, 4.1). A higher term must not depose a live leader (4.2.3), since the sender may have
-        been removed. Without a live leader, we accept it if the sender's log end (``said_last``) is
-        newer than ours: a committed entry that we lack may have added the sender (PROTOCOL D12).
+        It may have been added by an entry that we lack, so we accept it if its highest term
+        (``seen``) is not above ours (Ongaro 2014, 4.1). It may also have been removed, and must not
+        depose a live leader (4.2.3). So we accept a higher term only if there is no live leader,
+        and the sender's log end (``said_last``) is newer than ours (PROTOCOL D12).
         """
         return seen <= term or (not leader_is_recent and said_last > own_last)
 

@@ -64,7 +64,10 @@ class Role(Enum):
 
 
 class Outbox:
-    """The events and messages for the next ``Ready``. Messages have no envelope yet."""
+    """The trace events and messages that the node hands to its host with the next effects.
+
+    Messages are still (target, request ID, body); the term and gossip are added when they leave.
+    """
 
     def __init__(self, incarnation: Incarnation) -> None:
         self.decided: list[TraceEvent] = []
@@ -78,7 +81,7 @@ class Outbox:
         return RequestId(self._next)
 
     def begin(self, incarnation: Incarnation) -> None:
-        """Restart the numbering of requests in the range that belongs to ``incarnation``."""
+        """Restart the numbering of requests; each incarnation has its own range of IDs."""
         # An answer to a request of an earlier incarnation must not match a current request.
         self._next = incarnation * REQUESTS_PER_INCARNATION + 1
 
@@ -95,14 +98,15 @@ class Outbox:
 class NodeState:
     """The state of one node in memory.
 
-    1. ``commit`` <= ``durable.index`` and ``commit`` <= ``committed_known``.
+    1. ``committed_known`` is the highest index known to be committed. ``commit`` is at most that,
+       and covers only entries on our own disk: ``commit`` <= ``durable.index``.
     2. ``applied`` <= ``commit``.
     3. ``term``, ``vote``, ``log`` and ``snapshot`` are on disk once the result of the next
        ``take_persist`` has been written. No message is sent before then.
     4. ``log.base.index`` <= ``snapshot.position.index`` <= ``applied``.
     5. ``membership`` is the one in force: the latest in the log, committed or not (Ongaro 2014,
-       4.1). ``peers`` are all other members; for a node that is not a member, they also include the
-       configured members.
+       4.1). ``peers`` are all other members. If this node is not a member itself, they also include
+       the initial members in ``config.members``.
     """
 
     def __init__(
@@ -143,7 +147,10 @@ class NodeState:
         self._meet(rules.membership_at_start(self.memberships.in_force, committed))
         self.committed_known = self.commit
         self.commit_point_at_departure = self.log.position_at(self.commit)
-        """The commit point to put in outgoing messages, which are sent once the log is on disk."""
+        """The commit point to put in outgoing messages; it may be ahead of ``commit``.
+
+        It covers pending entries too, because messages leave only after those are on our disk.
+        """
         self.disk_is_full = False
         self.outbox = Outbox(self.incarnation)
         self.when_leadership_ends: list[Callable[[], None]] = []
@@ -174,7 +181,7 @@ class NodeState:
         )
 
     def _meet(self, membership: Membership) -> None:
-        """Make ``membership`` the current one and recompute ``peers`` (law 5)."""
+        """Make ``membership`` the current one, and recompute ``peers``."""
         members = membership.members
         if self.id not in members:
             members += tuple(m for m in self.config.members if m not in members)
@@ -247,7 +254,7 @@ class NodeState:
                 (PROTOCOL rule 5).
         """
         if self.leads:
-            raise InvariantViolation(f"{self.id} leads term {self.term} and would truncate")
+            raise InvariantViolation(f"{self.id} leads term {self.term} and would truncate its log")
         if keep.index < self.committed_known:
             raise InvariantViolation(
                 f"{self.id} would delete its log from entry {keep.index + 1} on, but knows that it"
@@ -355,9 +362,9 @@ class NodeState:
     # --- recovery ----------------------------------------------------------------
 
     def supersede(self, incarnation: Incarnation) -> None:
-        """Raise our incarnation above ``incarnation`` (PROTOCOL D8.6).
+        """Move on to the incarnation number after ``incarnation`` (PROTOCOL D8.6).
 
-        A peer has shown that this node had that incarnation before it lost its disk.
+        We used that number before we lost our disk, as a peer's gossip has just shown.
         """
         assert self.recovering
         self.incarnation = Incarnation(incarnation + 1)
@@ -367,7 +374,7 @@ class NodeState:
     def recovered(self) -> None:
         """End the recovery from a lost disk: the node counts towards quorums again.
 
-        It votes only in later terms, because it may have forgotten votes in terms up to this one.
+        It votes only in terms after the current one, because it may have forgotten earlier votes.
         """
         self.recovering = False
         self.abstains = self.term
@@ -413,7 +420,7 @@ class NodeState:
         base = self.log.base
         compact_to = None if base == self._base_saved else base
         snapshot = self.snapshot if self._snapshot_unsaved else None
-        assert self._in_flight is None, "the last Ready is not yet persisted"
+        assert self._in_flight is None, "the previous disk write has not finished"
         self.is_unsaved = False
         self._unsaved_from = self._truncate_from = None
         self._base_saved, self._snapshot_unsaved = base, False

@@ -98,7 +98,7 @@ class StateMachine:
 
     @property
     def raw_compacted(self) -> Compacted:
-        """Return how many raw commands were dropped, and up to which log index."""
+        """Return how many old ``Raw`` commands were dropped for space, and up to which index."""
         return self._raw.compacted
 
     def image(self) -> bytes:
@@ -162,7 +162,7 @@ def _write(store: Store, command: Update) -> Result:
         case Append(key=key, element=element):
             held = _sequence(store, key)
             if held is None:
-                return Refused(f"append to {key!r}, which is not a list")
+                return Refused(f"cannot append to {key!r}, which is not a list")
             store[key] = (*held, element)
             return APPLIED
         case Enqueue() | Dequeue():
@@ -170,7 +170,7 @@ def _write(store: Store, command: Update) -> Result:
         case AddToSet(key=key, element=element):
             held = _sequence(store, key)
             if held is None:
-                return Refused(f"add to {key!r}, which is not a set")
+                return Refused(f"cannot add to {key!r}, which is not a set")
             if element not in held:
                 store[key] = (*held, element)
             return APPLIED
@@ -184,7 +184,7 @@ def _queue(store: Store, command: Enqueue | Dequeue) -> Result:
     held = _sequence(store, command.key)
     if held is None:
         kind = type(command).__name__.lower()
-        return Refused(f"{kind} on {command.key!r}, which is not a queue")
+        return Refused(f"cannot {kind} on {command.key!r}, which is not a queue")
     if isinstance(command, Enqueue):
         store[command.key] = (*held, command.element)
         return APPLIED

@@ -1,7 +1,8 @@
 """The events that a node records in its trace, from which Raft's invariants are checked.
 
 There is one class for each event of the trace format that ``hearsay.histories.cluster.trace``
-documents (a test keeps the two in sync). The code that runs the node adds its clock as ``at``.
+documents (a test keeps the two in sync). The code that runs the node adds a timestamp to each
+event, in the field ``at``.
 """
 
 from __future__ import annotations

@@ -93,7 +93,10 @@ class Dequeue:
 
 @dataclass(frozen=True, slots=True)
 class AddToSet:
-    """A command that adds to the set at ``key``, once only; an absent key is an empty set."""
+    """A command that adds an element to the set at ``key``, unless the set already has it.
+
+    An absent key is an empty set.
+    """
 
     key: str
     element: Scalar
@@ -154,15 +157,15 @@ class SetMembership:
 
 
 LogCommand: TypeAlias = Command | SetMembership
-"""The commands that log entries hold: those that clients may request, and those of leaders."""
+"""The commands that log entries hold: clients' commands, and changes of the membership."""
 
 
 @dataclass(frozen=True, slots=True)
 class Executed:
     """The result of a command that was executed.
 
-    ``values`` has one value for each cas, get, increment or dequeue, in order. Blind writes and a
-    dequeue from an empty queue return none.
+    ``values`` has one value for each cas, get, increment or dequeue, in order. It is empty for
+    other commands, and for a dequeue from an empty queue.
     """
 
     values: tuple[Value, ...] = ()
@@ -193,10 +196,8 @@ class Entry:
     """One slot of the replicated log: the commands of one request, applied together.
 
     ``session`` is ``None`` if no client requested the entry. Such an entry is either a new leader's
-    no-op (no commands) or a membership change (one command). ``digest_memo`` is a cache that only
-    ``core.log.digest`` may use.
-
-    ``digest_memo`` caches the digest, for ``core.log.digest`` alone.
+    no-op (no commands) or a membership change (one command). ``digest_memo`` caches the hash of the
+    session and commands; only ``core.log.digest`` may use it.
     """
 
     term: Term
@@ -208,7 +209,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Compacted:
-    """The number of raw commands that were dropped, and the log index of the last of them."""
+    """The number of old ``Raw`` commands dropped to save space, and the log index of the last."""
 
     index: LogIndex
     commands: int
@@ -224,9 +225,9 @@ class HardState:
     ``commit`` is only a hint, written along with other changes: it may be older than the commit
     index that was reached, never newer.
 
-    ``recovering`` says that this node lost its disk: it neither votes nor counts until it has
-    caught up (PROTOCOL rule 12). It never votes in terms up to ``abstains``, because it may have
-    voted in them and forgotten for whom.
+    ``recovering`` says that this node lost its disk: it neither votes nor counts towards quorums
+    until it has caught up (PROTOCOL rule 12). ``abstains`` is the last term in which it may have
+    cast a vote that it has forgotten; it votes only in later terms.
     """
 
     incarnation: Incarnation = Incarnation(0)
@@ -241,9 +242,9 @@ class HardState:
 class Snapshot:
     """The state that results from all entries up to ``position`` (PROTOCOL rule 11).
 
-    ``log_digest`` is the chained digest of those entries (see ``core.log.digest``). ``image`` is
-    the serialized state machine, client sessions included; snapshots at the same position have
-    identical images. ``membership`` is the membership as of ``position``.
+    ``log_digest`` is a hash of all those entries (see ``core.log.digest``). ``image`` is the
+    serialized state machine, including each client's latest answer; snapshots at the same position
+    have identical images. ``membership`` is the membership as of ``position``.
     """
 
     position: Position
@@ -257,7 +258,7 @@ class DurableState:
     """The state of a node as it is on disk.
 
     1. ``log[i]`` has index ``base.index`` + i + 1: entries up to ``base`` are compacted.
-    2. ``base.index`` <= ``snapshot.position.index``, and 0 without a snapshot.
+    2. ``base.index`` <= ``snapshot.position.index``. Without a snapshot, ``base.index`` is 0.
     """
 
     hard: HardState = HardState()

@@ -42,8 +42,8 @@ class ReadsUnconfirmed(Rules):
 
     Mechanism: the heartbeat round of ReadIndex is missing.
     Seen: etcd and Consul: Jepsen 2014.
-    Needs: a leader that is cut off while another is elected, and a client that still reaches it;
-        check quorum limits the time.
+    Needs: a leader that is cut off while another is elected, and a client that still reaches the
+        old leader. The window is short, because a leader that hears from no majority steps down.
     Revealed by: stale reads.
     """
 
@@ -72,7 +72,7 @@ class ForgetsSessions(Rules):
 
     Mechanism: requests have no identity, so each retry is appended and applied again.
     Needs: a lost or late reply, so that the client tries again.
-    Revealed by: elements appended twice; writes that come back after they were overwritten.
+    Revealed by: elements appended twice; overwritten values that reappear.
     """
 
     def is_repeat(self, sequence: int, newest: int) -> bool:
@@ -102,7 +102,7 @@ class SaysNotExecuted(Rules):
     """A deposed leader tells clients that their requests were not executed.
 
     Mechanism: an outcome that nobody knows is reported as a definite failure.
-    Seen: the original implementation, and NebulaGraph pull request 3880.
+    Seen: the original implementation of gossip-Raft, and NebulaGraph pull request 3880.
     Needs: a leader that is deposed while requests are pending, and a successor that commits them.
     Revealed by: writes that were refused but can be read.
     """
@@ -175,8 +175,9 @@ class ReadsWhatIsApplied(Rules):
 class ReadsOutliveLeadership(Rules):
     """A deposed leader resumes a read that it had begun, once it leads again.
 
-    Mechanism: the read recorded the commit index when another leader was already active. The node
-        still uses that stale index after it is re-elected.
+    Mechanism: the node accepts a read and notes its commit index, unaware that another leader has
+        already committed more. It steps down but keeps the read. Once re-elected, it answers the
+        read at that stale index.
     Seen: etcd issue 20418.
     Needs: a leader that is paused or cut off while another is elected, and is elected again soon.
     Revealed by: stale reads.
@@ -187,7 +188,7 @@ class ReadsOutliveLeadership(Rules):
 
 
 class ForwardsAsNew(Rules):
-    """The follower forwards a request under a new identity.
+    """The follower forwards a request under a new client name, which defeats deduplication.
 
     Mechanism: the forwarded request has a session of its own, so the client's next try is not
         recognized.
@@ -205,8 +206,8 @@ class LeaseAfterSleep(Rules):
 
     Mechanism: after a pause, the process answers a read before it looks at the clock again.
         (Kleppmann 2016 describes the same for locks.)
-    Needs: reads by lease, a leader that is paused for longer than the lease, and a read that waits
-        for it.
+    Needs: reads by lease, a leader that is paused for longer than the lease, and a read that
+        arrives during the pause.
     Revealed by: stale reads.
     """
 
@@ -307,7 +308,7 @@ MUTANTS = (
     Mutant(
         name="answers-by-index",
         ids=("R22",),
-        summary="A node answers a request as soon as any entry is applied at its index.",
+        summary="A node answers a request as soon as any entry is applied at the request's index.",
         breaks=("linearizability",),
         needs=(Need.PARTITION,),
         revealed_by=("acknowledged entries are kept", "linearizability"),
@@ -316,7 +317,7 @@ MUTANTS = (
     Mutant(
         name="reads-before-own-commit",
         ids=("M19",),
-        summary="A new leader reads before it has committed an entry of its term.",
+        summary="A new leader answers reads before it has committed an entry of its term.",
         breaks=("linearizability",),
         needs=(
             Need.READS,

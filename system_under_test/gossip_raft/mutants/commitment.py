@@ -18,9 +18,9 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 class CommitsAlone(Rules):
     """The leader commits what it holds itself, without waiting for a majority.
 
-    Mechanism: the quorum is computed from the positions that were counted, not from the members,
-        which is the extreme form of an off-by-one quorum.
-    Seen: the original implementation.
+    Mechanism: the leader commits up to the highest log position that any node holds, including its
+        own. This is the extreme form of a quorum that is too small.
+    Seen: the original implementation of gossip-Raft.
     Needs: a leader that is killed or cut off after an acknowledgement, and comes back.
     Revealed by: lost writes; a committed entry truncated; two entries committed at one index.
     """
@@ -33,12 +33,13 @@ class CommitsAlone(Rules):
 
 
 class CountsAnyTerm(Rules):
-    """The leader counts positions without checking in which term they were reported.
+    """The leader counts nodes toward a commit without checking which term they are in.
 
-    Mechanism: position reports carry no term, so a deposed leader neither steps down nor ignores
-        them. It commits entries by counting a node that pulled them after voting in a newer term.
-        (Merging a gossip record before adopting its term briefly has the same effect.)
-    Seen: MongoDB SERVER-22136, the original implementation.
+    Mechanism: nodes report their last log position to the leader, but without their current term.
+        So a deposed leader does not step down, and counts a node that pulled its entries after
+        voting in a newer term. (A leader that merges a gossip record before it adopts the record's
+        term has the same bug for a moment.)
+    Seen: MongoDB SERVER-22136, the original implementation of gossip-Raft.
     Needs: a new leader cut off from a voter that still reaches the old leader.
     Revealed by: leader completeness; a committed entry truncated; lost writes.
     """
@@ -53,11 +54,12 @@ class CountsAnyTerm(Rules):
 
 
 class GuardsSourceInstead(CountsAnyTerm):
-    """The node refuses entries from sources of a lower term, but its reports carry no term.
+    """The node refuses entries from a sync source in a lower term: a failed fix of CountsAnyTerm.
 
-    Mechanism: the check sees only the last hop. A node in between that knows the new term passes
-        the old entries on.
-    Seen: model checking: safe with three nodes.
+    Mechanism: as in CountsAnyTerm, nodes report their log positions to the leader without their
+        term. The added check covers only the direct sync source. If that source is already in the
+        new term, it can still pass on the deposed leader's entries.
+    Seen: model checking, which finds no violation with only three nodes.
     Needs: five nodes, chaining and a partition.
     Revealed by: the same as CountsAnyTerm.
     """
@@ -72,7 +74,8 @@ class CommitsOldTerms(Rules):
     """The leader commits entries of earlier terms by counting replicas.
 
     Mechanism: this is Figure 8 of the Raft paper.
-    Needs: leaders that come and go, and batches small enough to stop before the new leader's no-op.
+    Needs: frequent changes of leaders, and batches so small that a follower gets the old entries
+        without the new leader's no-op.
     Revealed by: leader completeness; a committed entry truncated.
     """
 
@@ -102,9 +105,9 @@ class BelievesAnyCommitPoint(Rules):
 class CommitsUncompared(Rules):
     """The node accepts any commit point from gossip whose index lies within its log.
 
-    Mechanism: a former leader has a tail of its own. The commit point of its successor arrives
-        before the two logs were compared, and lies within that tail, which therefore counts as
-        committed.
+    Mechanism: a former leader's log ends in uncommitted entries that the new leader lacks. The new
+        leader's commit point arrives before the two logs were compared. Its index falls among those
+        entries, so the node takes them for committed.
     Seen: rabbitmq/ra pull request 508.
     Needs: a deposed leader that hears gossip before it has rolled back its divergent tail.
     Revealed by: state-machine safety; the node stops, since it would have to truncate below its
@@ -120,7 +123,7 @@ class CommitsWholeBatches(Rules):
 
     Mechanism: all entries of a batch share one identifier, so the leader cannot see that some are
         missing.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: batches that arrive in parts.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -135,9 +138,10 @@ class CommitsWholeBatches(Rules):
 
 
 class CountsByIndex(Rules):
-    """The leader counts positions by their index alone.
+    """The leader counts a follower toward a commit by its last log index, ignoring the log's term.
 
-    Mechanism: a tail of another term counts as much as the leader's own entries.
+    Mechanism: a follower whose log ends in uncommitted entries of another term is counted as if it
+        held the leader's entries at those indexes.
     Seen: model checking, and random walks over a gossip model.
     Needs: a node with a long tail that was never committed, and a change of leaders.
     Revealed by: a commit that no majority holds; leader completeness.
@@ -173,7 +177,7 @@ class AppliesUncommitted(Rules):
     """The follower applies entries as they come, committed or not.
 
     Mechanism: whatever was pulled counts as committed, and no commit index is kept.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a leader cut off with entries that only one follower has.
     Revealed by: the commit rule; state-machine safety; the node stops when it would have to
         truncate applied entries.
@@ -204,7 +208,7 @@ MUTANTS = (
     Mutant(
         name="counts-any-term",
         ids=("S06", "M01", "M23"),
-        summary="The leader counts reported positions, whatever the term of the node that reports.",
+        summary="The leader counts a node toward a commit even if that node is in a later term.",
         breaks=("leader completeness",),
         needs=(
             Need.ELECTION,
@@ -224,7 +228,7 @@ MUTANTS = (
     Mutant(
         name="source-guard",
         ids=("M02",),
-        summary="Nodes check their source's term, but the leader ignores the reporter's term.",
+        summary="Like counts-any-term, with a failed fix: nodes refuse sources in lower terms.",
         breaks=("leader completeness",),
         needs=(Need.PARTITION,),
         nodes_min=5,
@@ -299,7 +303,7 @@ MUTANTS = (
     Mutant(
         name="index-only-count",
         ids=("M09",),
-        summary="The leader counts positions by index, whatever their term.",
+        summary="The leader counts followers toward a commit by log index, ignoring entry terms.",
         breaks=("leader completeness", "durability"),
         needs=(
             Need.ELECTION,

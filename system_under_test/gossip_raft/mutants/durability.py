@@ -74,7 +74,7 @@ class NothingOnDisk(_Around):
     """The node keeps term, vote and log in memory only.
 
     Mechanism: nothing is ever written.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a node that is killed and restarted.
     Revealed by: a log that lost durable entries; lost writes.
     """
@@ -192,8 +192,9 @@ class TruncationNotSynced(_Around):
 class TornTailAccepted(_Around):
     """The node treats a partly written record as a whole one.
 
-    Mechanism: a write is not atomic, and no checksum reveals that (Pillai et al., OSDI 2014). Here
-        the last entry is at first on disk without its commands.
+    Mechanism: a write is not atomic, and no checksum reveals that (Pillai et al., OSDI 2014). This
+        mutant writes the last entry twice: first without its commands, then whole. A crash in
+        between leaves the incomplete entry.
     Needs: a crash in the middle of a write.
     Revealed by: a log that the node never had; log matching.
     """
@@ -211,7 +212,7 @@ class TornTailAccepted(_Around):
 
 
 class SnapshotInPlace(_Around):
-    """The node writes a snapshot over the one before.
+    """The node overwrites its previous snapshot in place.
 
     Mechanism: there is no second file and no rename, so for a while the disk has half of the new
         snapshot and nothing of the old one (Pillai et al., OSDI 2014).
@@ -236,7 +237,7 @@ class ForgetsTheWipe(_Around):
 
     Mechanism: nothing distinguishes a wiped node from one that never held anything, so it votes
         again in terms in which it had voted, and counts towards quorums.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a wiped disk.
     Revealed by: leader completeness; lost writes.
     """
@@ -249,10 +250,10 @@ class ForgetsTheWipe(_Around):
 class VotesInTwoSteps(_Around):
     """The node writes its vote in two steps: first the term, then the candidate.
 
-    Mechanism: a crash between them leaves the new term with the candidate of the old one. When that
-        candidate asks again, the node mistakes it for a repetition of a vote that it has given, and
-        grants it without a look at the log. Neither the unchecked repetition nor the two steps do
-        harm alone; the bug is their combination.
+    Mechanism: a crash between the steps leaves the new term on disk with the vote of the old term.
+        If the old term's candidate asks for a vote in the new term, the node believes that it has
+        already voted for it, and confirms the vote without comparing logs (``GrantsRepetitions``).
+        Skipping that comparison is harmless by itself, and so are the two steps.
     Seen: hashicorp/raft issue 661.
     Needs: a crash between two writes, and a candidate that campaigns twice.
     Revealed by: leader completeness; lost writes.
@@ -279,7 +280,10 @@ class VotesInTwoSteps(_Around):
 
 
 class GrantsRepetitions(Rules):
-    """The node repeats a vote that it has given, without a look at the log."""
+    """The node grants a repeated vote request without checking the candidate's log again.
+
+    This is harmless by itself. It becomes a bug together with ``VotesInTwoSteps``.
+    """
 
     def grants_vote(
         self,
@@ -297,9 +301,10 @@ class DeletesTheUnnamed(ForgetsTheWipe):
     """The node deletes all its data as unreferenced when its metadata is damaged.
 
     Mechanism: damaged metadata is taken for empty metadata, which refers to no data, so all data
-        looks orphaned. The node continues with an empty log, and takes part in decisions as before;
-        so damage to a minority of the disks loses writes that all nodes have acknowledged.
-    Seen: NATS issues 7556, found by Jepsen, and 4410.
+        looks orphaned. The node continues with an empty log, and still votes. It can thus help to
+        elect a leader that lacks committed entries, even if only a minority of the disks is
+        damaged.
+    Seen: NATS issue 7556, found by Jepsen; NATS issue 4410.
     Needs: a damaged record and a restart.
     Revealed by: a log that lost durable entries; leader completeness; lost writes.
     """
@@ -314,9 +319,9 @@ class DeletesTheUnnamed(ForgetsTheWipe):
 class CutsAtDamage(ForgetsTheWipe):
     """The node mistakes damage in the middle of its log for an unfinished write at the end.
 
-    Mechanism: everything from the first bad checksum on is cut off, acknowledged or not
-        (Alagappan et al., FAST 2018). If the wrapped storage discards the whole damaged log
-        instead, the node does not notice the loss.
+    Mechanism: everything from the first bad checksum on is cut off, acknowledged or not (Alagappan
+        et al., FAST 2018). Some disks discard a damaged log entirely before this mutant sees it.
+        The node then ignores that loss, as in ``ForgetsTheWipe``.
     Seen: Camunda issue 6098.
     Needs: a damaged record and a restart.
     Revealed by: a log that lost durable entries; leader completeness.
@@ -449,7 +454,7 @@ MUTANTS = (
     Mutant(
         name="truncation-not-synced",
         ids=("M14",),
-        summary="A node keeps dropped entries on its disk until it writes the next one.",
+        summary="A node keeps truncated entries on its disk until it next appends an entry.",
         breaks=("durability",),
         needs=(Need.CRASH, Need.FLAPPING, Need.DELAY),
         revealed_by=("recovery",),
@@ -485,7 +490,7 @@ MUTANTS = (
     Mutant(
         name="deletes-the-unnamed",
         ids=("N15",),
-        summary="A node whose metadata is damaged deletes its data, and goes on as before.",
+        summary="A node whose metadata is damaged deletes its data, but still votes as usual.",
         breaks=("durability", "leader completeness"),
         needs=(Need.BIT_FLIP, Need.CRASH),
         revealed_by=(
@@ -512,7 +517,7 @@ MUTANTS = (
     Mutant(
         name="forgets-the-wipe",
         ids=("S32",),
-        summary="A node that lost its disk votes and counts as if it had lost nothing.",
+        summary="A node that lost its disk votes and joins quorums as if it had lost nothing.",
         breaks=("leader completeness", "durability"),
         needs=(Need.WIPED_DISK,),
         revealed_by=(

@@ -28,7 +28,7 @@ class VotesForAnyLog(Rules):
 
     Mechanism: the log comparison of Raft 5.4.1 is missing, so a node that lags, or came back with
         an empty disk, is elected, and the others roll back to its log.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a follower that lags, and an election.
     Revealed by: leader completeness; lost writes.
     """
@@ -43,7 +43,7 @@ class ComparesLogsByIndex(Rules):
 
     Mechanism: only the last indexes are compared, not the last terms, so a long tail that was never
         committed beats a short committed log.
-    Seen: model checking.
+    Seen: a study with a model checker.
     Needs: a deposed leader with a longer tail, and an election.
     Revealed by: leader completeness.
     """
@@ -56,7 +56,7 @@ class ObeysLowerTerms(Rules):
     """The node follows anyone who claims to lead, even in a term that is over.
 
     Mechanism: the term of every claim is adopted, even if it is lower than the node's own.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a leader that was cut off when the next one was elected.
     Revealed by: terms that go back; two leaders.
     """
@@ -80,7 +80,7 @@ class VotesTwice(Rules):
     """The node votes for every candidate of its term.
 
     Mechanism: it ignores that it has already voted, even for itself.
-    Seen: the original implementation: a candidate did not record its own vote.
+    Seen: the original implementation of gossip-Raft, where a candidate did not record its own vote.
     Needs: two candidates in one term.
     Revealed by: two votes, and two leaders, in one term.
     """
@@ -102,7 +102,8 @@ class CountsStaleVotes(Rules):
 
     Mechanism: neither the term of an answer nor the request it belongs to is compared with the
         election under way.
-    Seen: the original implementation, where a candidate's term changed under a running election.
+    Seen: the original implementation of gossip-Raft, where a candidate's term changed under a
+        running election.
     Needs: delayed answers, and two elections of the same candidate.
     Revealed by: a leader that no majority elected.
     """
@@ -121,8 +122,8 @@ class KeepsLeading(Rules):
 
     Mechanism: it adopts the new term and keeps its role, so it appends entries in a term in which
         another node was elected.
-    Seen: the original implementation.
-    Needs: a candidate that the leader hears.
+    Seen: the original implementation of gossip-Raft.
+    Needs: a candidate whose vote request reaches the leader.
     Revealed by: log matching; commits of a node that was not elected in the term.
     """
 
@@ -137,7 +138,8 @@ class HeartbeatSkipsRole(Rules):
         The heartbeat handler changes the term while the main loop is handling a request, so that
         request's entry is written with the term of another leader.
     Seen: hashicorp/raft issue 695, found by Antithesis.
-    Needs: a leader that was cut off, and a heartbeat of its successor before anything else.
+    Needs: a leader that was cut off, and first learns of the new term from a heartbeat of the new
+        leader.
     Revealed by: two entries with one term and one index; commits of a node that was not elected in
         the term.
     """
@@ -151,7 +153,7 @@ class IgnoresTermsOfAnswers(Rules):
 
     Mechanism: a deposed leader mistakes the answers to its heartbeats for the agreement of its
         followers, although they are in a later term by now.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a deposed leader that gets answers to its own requests, but no requests from other nodes.
     Revealed by: stale reads.
     """
@@ -170,7 +172,7 @@ class NeverElectsAgain(Rules):
     """The nodes elect a leader once, at the beginning, and never again.
 
     Mechanism: nobody watches the leader after the first election.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a leader that crashes or is cut off.
     Revealed by: no leader.
     """
@@ -183,7 +185,7 @@ class WaitsForAll(Rules):
     """The candidate wins only if every node votes for it.
 
     Mechanism: it waits for all votes where a majority would do.
-    Seen: the original implementation, also at cluster startup.
+    Seen: the original implementation of gossip-Raft, also at cluster startup.
     Needs: one node that is down.
     Revealed by: no leader.
     """
@@ -196,7 +198,7 @@ class CrashesWithoutLeader(Rules):
     """The node crashes on a client's request while it knows no leader.
 
     Mechanism: the code that names the leader to the client assumes that there is one.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a request during an election.
     Revealed by: the node stops.
     """
@@ -212,7 +214,7 @@ class QuorumOffByOne(Rules):
 
     Mechanism: the quorum is rounded down, or the configuration names fewer nodes than there are, so
         two quorums need not share a node.
-    Seen: model checking, the original implementation's configuration.
+    Seen: model checking; also in the configuration of the original implementation of gossip-Raft.
     Needs: a partition.
     Revealed by: two leaders in a term; commits without a majority.
     """
@@ -238,7 +240,7 @@ class WaitsForFormerLeader(Rules):
     """The node postpones an election when it hears of a leader of an earlier term.
 
     Mechanism: it checks that somebody leads, but not in which term.
-    Seen: butane oracles pull request 32.
+    Seen: pull request 32 of the project "butane oracles".
     Needs: a leader that was deposed without learning of it and is still heard, while its successor
         is down.
     Revealed by: no leader for longer than timeouts allow.
@@ -344,7 +346,7 @@ MUTANTS = (
     Mutant(
         name="votes-twice",
         ids=("S08",),
-        summary="A node votes for every candidate of its term, even if it is one itself.",
+        summary="A node votes for every candidate of its term, even after voting for itself.",
         breaks=("one vote a term", "election safety"),
         needs=(Need.ELECTION,),
         revealed_by=(
@@ -397,7 +399,7 @@ MUTANTS = (
     Mutant(
         name="answers-without-term",
         ids=("S11",),
-        summary="A leader counts answers of nodes that are already in a later term.",
+        summary="A leader takes answers from nodes in a later term as proof that it still leads.",
         breaks=("linearizability",),
         needs=(
             Need.READS,
@@ -429,7 +431,7 @@ MUTANTS = (
     Mutant(
         name="crashes-without-leader",
         ids=("S27",),
-        summary="A node stops when a client asks it during an election.",
+        summary="A node crashes if a client's request arrives during an election.",
         breaks=("liveness",),
         needs=(Need.ELECTION,),
         revealed_by=(

@@ -55,9 +55,10 @@ class CountsTheRemoved(Rules):
 class StartsWithOldMembership(Rules):
     """The node restarts with the membership as of its stored commit point, which may be stale.
 
-    Mechanism: a change of the membership takes effect when it is committed, but the commit point is
-        written only along with other changes. A node that restarts two membership changes behind
-        can be elected by an old majority that does not overlap the current one.
+    Mechanism: a change of the membership takes effect when it is committed, but the commit point
+        reaches the disk only with the next write of something else. A node that restarts two
+        membership changes behind can be elected by an old majority that does not overlap the
+        current one.
     Seen: etcd/raft issue 558.
     Needs: five nodes, two changes in one batch, a crash right after it, and a partition.
     Revealed by: leader completeness; lost writes.

@@ -16,7 +16,7 @@ class Need(Enum):
 
     ELECTION = "a change of leaders"
     CRASH = "crash and restart"
-    STOP = "nodes that are asked to end"
+    STOP = "graceful shutdowns"
     POWER_LOSS = "power loss"
     WIPED_DISK = "a lost disk"
     DISK_ERROR = "a failing disk"
@@ -61,12 +61,13 @@ class Mutant:
     Attributes:
         name: Its name in ``--bug`` and in transcripts.
         summary: The behavior of the wrong node, in one sentence.
-        breaks: The properties that fail.
+        breaks: The names of the properties that the bug violates.
         ids: Its numbers in the catalogue of known bugs (docs/zoo.md).
-        needs: The conditions for it to be seen; without any, every run will do.
+        needs: The conditions that a run needs to show the bug; empty if any run can show it.
         nodes_min: The size of the smallest cluster in which it does harm.
-        revealed_by: The checks that report the bug in its directed schedule: invariants of the
-            traces, ``linearizability`` of what clients saw, ``claim``, or ``in-node assertion``.
+        revealed_by: The names of the checks that fail in its directed schedule. Each is a violated
+            invariant (such as "one vote a term"), "linearizability", "claim" (an assertion written
+            in the schedule), or "in-node assertion" (a node stopped itself).
         random: True if random runs find it in a reasonable time.
         rules: Creates the rules for the ``Node``.
         storage: Wraps the storage that the ``Host`` is given.

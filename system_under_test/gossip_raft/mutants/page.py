@@ -18,45 +18,44 @@ _INTRODUCTION = """\
 
 <!-- Made from the catalogue: pytest --rewrite tests/system_under_test/gossip_raft/mutants -->
 
-The zoo has {all} nodes with a deliberate bug, called [mutants](glossary.md#mutant). They prove that
-Hearsay would notice such bugs. `hearsay run --bug NAME` switches one on.
+The zoo has {all} [mutants](glossary.md#mutant): variants of a node of
+[Hearsay's own cluster](cluster.md), each with a deliberate bug. They prove that Hearsay would
+notice such bugs. `hearsay run --bug NAME` runs a cluster with one of them.
 
-Each bug overrides one rule of the correct node (`core/rules.py`), or wraps the storage between a
-node and its disk. The correct node has no switches. Each bug also has a
-[directed schedule](directed.md): a short story that shows the bug, and in which correct nodes do
-nothing wrong. In the table, the name of each bug links to its schedule.
+The cluster's protocol, *gossip-Raft*, is Raft with two changes. Each follower
+[pulls](glossary.md#pull) entries from another node, its *sync source*, and reports its log position
+so that the leader can commit. And heartbeats spread by [gossip](glossary.md#gossip).
 
-A *hunt* makes random runs with one bug switched on, until a run catches the bug or time runs out.
+The correct node contains no code for the bugs: a mutant overrides one of its rules
+(`core/rules.py`), or wraps its storage. Hearsay shows a bug in three ways:
+
+- **A [directed schedule](directed.md)** is a hand-written script that triggers the bug, but does no
+  harm to correct nodes. All {all} bugs have one; their names in the table link to it.
+- **A hunt** makes random [simulated runs](glossary.md#simulated-run) until one catches the bug, for
+  at most 60 s (bugs N01 to N18 had one hunt of 10 s each). Three out of four runs are
+  [adapted](exploration.md#hunting-a-certain-bug) to what the bug needs. A failing run counts only
+  if it is valid with correct nodes. Hunts found {random} bugs (`hearsay zoo`, last on 2026-12-25;
+  `index-only-vote` took more than one hunt).
+- **Live runs** use real processes. We tried 37 bugs for 10 s each (2026-11-28), caught 22, and had
+  no false alarms. The other 15 need races or lost writes, which occur in few runs.
 
 | column | meaning |
 |---|---|
-| catalogue | the bug's numbers in our collection of known bugs; the letter gives the origin: \
-S = the original implementation of gossip-Raft, M = pulling and gossip, R = Raft in general, \
-N = real systems since 2023 |
+| catalogue | the bug's numbers in our list of known bugs, which is this page. S = from the \
+"original implementation", an earlier one of gossip-Raft; M = specific to pulling and gossip; \
+R = possible in any Raft; N = found in real systems since 2023 |
 | seen | the system, issue or study in which the bug was seen, if we know of one |
-| needs | the conditions that trigger the bug |
+| needs | the conditions that trigger the bug; "no other faults" means an otherwise calm cluster |
 | nodes | the cluster size needed to show the bug |
-| revealed by | what its directed schedule violates: invariants of the traces (`checker/raft`), \
+| revealed by | what its directed schedule violates: a Raft [invariant](glossary.md#invariant), \
 `linearizability` of what clients saw, an `in-node assertion` with which a node stops itself, or \
-a `claim` in the schedule, such as "there is a leader" |
-| random | the runs and CPU time needed to catch the bug ({hunts} of at most 60 s); "no" if most \
-hunts missed it |
-| by | the checker that found it first in random runs |
-| live | whether `hearsay zoo --live` looks for it in clusters of real processes |
-| steps | faults and operations in the smallest simulated run that shows it (`mutants/shrunk/`) |
-
-Random runs found {random} of {all} bugs (`hearsay zoo`, 2026-11-28), and the directed schedules
-show all {all}. Three out of four random runs are adapted to the conditions that the bug needs
-([exploration](exploration.md#hunting-a-certain-bug)); the fourth is not.
-A failing run counts only if the same run is valid with correct nodes. If two hunts miss a bug, the
-third is skipped. The bugs N01 to N18 were hunted once each, for 10 s (2026-12-22).
-
-A later check (`hearsay zoo --hunts 1`, 2026-12-25) found the same bugs, except `index-only-vote`,
-which `hearsay zoo index-only-vote` then caught in two of three hunts.
-
-We also tried 37 bugs in live clusters, with one run of 10 s each (`--hunts 1`, 2026-11-28). These
-runs caught 22 bugs and raised no false alarms. The other bugs need races or lost writes, which
-occur in few runs.
+a `claim`: an assertion written in the schedule, such as "there is a leader" |
+| random | the runs and CPU time needed to catch the bug ({hunts}); "no" if most hunts missed it |
+| by | the checker that first caught it in a hunt, and its finding; "unexpected death" means \
+that a node ended although no fault stopped it |
+| live | whether `hearsay zoo --live` hunts it in live runs |
+| steps | the number of faults plus operations in the smallest simulated run that shows it; 0 if \
+starting the cluster is enough |
 """
 
 _HEAD = (
@@ -67,23 +66,27 @@ _HEAD = (
 _MISSED = """\
 ## Missed by random runs
 
-`hearsay explore --bug NAME` finds {explored} of these {missed} by trying [every schedule of a small
-cluster](exhaustive.md). So the default budgets find {found} of {all} bugs;
-the other {unfound} need a directed schedule.
+`hearsay explore --bug NAME` finds {explored} of these {missed} bugs by trying [every order of
+events](exhaustive.md) in a small cluster. Together with the hunts, that makes {found} of {all};
+the other {unfound} need their directed schedule.
 
-| bug | why random runs miss it | steps in the schedule that `hearsay explore` finds |
+| bug | why random runs miss it | steps that `hearsay explore` needs (empty: not found) |
 |---|---|---|"""
 
 _SIMULATED = """\
-## Not looked for live
+## Bugs that are not hunted in live runs
 
-| why | bugs |
+`hearsay zoo --live` skips the bugs that need something which live runs cannot provide.
+
+| why the bug is skipped | bugs |
 |---|---|"""
 
 _ELSEWHERE = """\
-## Not bugs of a node
+## Known bugs that have no mutant
 
-| catalogue | why not, and what catches it instead |
+No mutant can have these bugs: the node's design rules them out, or they lie outside the node.
+
+| number in the catalogue | the bug, and what prevents it |
 |---|---|"""
 
 
@@ -110,7 +113,7 @@ class Hunted:
 def zoo_page(
     steps: Mapping[str, int], hunted: Mapping[str, Hunted], not_live: Mapping[str, str]
 ) -> str:
-    """Return the page as Markdown, with a table of the bugs and one of what is caught elsewhere.
+    """Return docs/zoo.md as Markdown: tables of the mutants, and of known bugs without one.
 
     Args:
         steps: The number of steps in the shrunk run of each bug that has one.
@@ -125,7 +128,7 @@ def zoo_page(
         "explored": len(EXPLORED),
         "found": len(CATALOGUE) - len(MISSED) + len(EXPLORED),
         "unfound": len(MISSED) - len(EXPLORED),
-        "hunts": "one hunt" if most == 1 else f"the median of {most} hunts",
+        "hunts": "in one hunt" if most == 1 else f"median runs and time over {most} hunts",
     }
     return "\n".join(
         [

@@ -26,11 +26,11 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class MergesByField(Rules):
     """The node merges gossip records field by field, taking the greater value of each.
 
-    Mechanism: the result states a position that never existed: the term of the new record with the
-        index of the old one.
-    Needs: a node that rolls back a long tail and pulls little of the new one.
-    Revealed by: leader completeness; a committed entry lost. Random walks over a model missed it,
-        but a directed schedule shows it.
+    Mechanism: a gossip record holds the term and index of a node's last log entry. The merged
+        record names an entry that the node never had: the term of the newer record with the index
+        of the older one.
+    Needs: a node that truncates many entries, and then pulls only a few from the new leader.
+    Revealed by: leader completeness; a committed entry lost.
     """
 
     def merge_records(self, old: GossipRecord, new: GossipRecord) -> GossipRecord:
@@ -42,14 +42,14 @@ class MergesByField(Rules):
 
 
 class TruncatesOnMismatch(Rules):
-    """The node truncates its log for any source that lacks its last entry.
+    """The node truncates its log whenever its sync source lacks the node's last entry.
 
     Mechanism: a mismatch is taken to mean that the node's own log diverged, although the source may
         only be behind.
     Seen: model checking.
     Needs: a source that lags.
-    Revealed by: positions that were reported and then lost; the node stops, because it would
-        truncate below its commit index (R20).
+    Revealed by: entries that a node reported to the leader and then lost; the node stops, because
+        it would truncate below its commit index.
     """
 
     def may_truncate(self, own_last: Position, source_last: Position) -> bool:
@@ -60,10 +60,12 @@ class TruncatesOnMismatch(Rules):
 class LeaderRollsBack(TruncatesOnMismatch):
     """The leader pulls entries and truncates its own log.
 
-    Mechanism: it obeys an answer that it had asked for as a follower.
+    Mechanism: the node sent a pull while it was a follower. The answer arrives after its election,
+        and it still acts on that answer.
     Seen: model checking; the published RaftMongo.tla has no guard against it.
-    Needs: a delayed answer of a source that is behind, and an election.
-    Revealed by: the node stops, because a leader never truncates; leader append-only.
+    Needs: a delayed answer from a sync source that is behind, and an election.
+    Revealed by: the node stops itself, because a leader must never truncate its log (the invariant
+        "leader append-only").
     """
 
     def may_pull(self, *, follows: bool) -> bool:
@@ -72,11 +74,12 @@ class LeaderRollsBack(TruncatesOnMismatch):
 
 
 class IgnoresIncarnation(Rules):
-    """The node treats the record with the greater counter as the newer one, even across lives.
+    """The node picks the newer of two gossip records by their counters, ignoring incarnations.
 
-    Mechanism: a node that lost its disk restarts its counter, so its record from before the loss
-        stays in the map and still counts towards commits.
-    Needs: a wiped disk.
+    Mechanism: each node numbers the gossip records about itself with a counter, which starts again
+        at every restart. So the others keep its record from before the restart. If it has lost its
+        disk, the entries that it lost still count towards commits.
+    Needs: a restart; for data to be lost, also a wiped disk.
     Revealed by: a commit that no majority holds; leader completeness.
     """
 
@@ -85,11 +88,11 @@ class IgnoresIncarnation(Rules):
 
 
 class PullsUnchecked(Rules):
-    """The source sends the entries after an index, whatever entry the puller has there.
+    """The sync source sends entries without checking that the puller's last entry matches its own.
 
     Mechanism: only the index is compared, so different histories are joined together.
-    Seen: the original implementation.
-    Needs: a node with a tail of its own, and a change of leaders.
+    Seen: the original implementation of gossip-Raft.
+    Needs: a node whose log ends in entries that the new leader lacks, after a change of leaders.
     Revealed by: log matching; state-machine safety.
     """
 
@@ -99,10 +102,10 @@ class PullsUnchecked(Rules):
 
 
 class NeverRollsBack(Rules):
-    """The node never gives up its own tail.
+    """The node never truncates its log, even where it conflicts with the leader's.
 
     Mechanism: there is no rollback, so a node that diverged once never takes part again.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: a leader cut off with entries of its own.
     Revealed by: nodes that never converge.
     """
@@ -115,8 +118,8 @@ class NeverRollsBack(Rules):
 class TakesLastTwice(Rules):
     """The follower appends the last entry of every batch twice.
 
-    Mechanism: the slice of entries that is pulled wrongly includes its end index.
-    Seen: the original implementation.
+    Mechanism: an off-by-one error in slicing the pulled entries: the end index is included.
+    Seen: the original implementation of gossip-Raft.
     Needs: nothing.
     Revealed by: log matching; a write executed twice.
     """
@@ -129,11 +132,11 @@ class TakesLastTwice(Rules):
 
 
 class FirstIndexIsNone(Rules):
-    """The source refuses a follower that holds only the first entry, as if it had none.
+    """The sync source refuses the pull of a follower whose log holds exactly one entry.
 
     Mechanism: the first entry has the index 0 in a list, which Python takes for false, so the
         follower is refused.
-    Seen: the original implementation.
+    Seen: the original implementation of gossip-Raft.
     Needs: batches of one entry.
     Revealed by: nodes that never converge.
     """
@@ -144,10 +147,12 @@ class FirstIndexIsNone(Rules):
 
 
 class WrapsEmptyAnew(Rules):
-    """The follower gives an empty entry a new identity when it pulls it.
+    """The follower changes the client session of a pulled entry if its content is ``{}``.
 
-    Mechanism: Python takes ``{}`` for false, so the entry is taken for one without an identity.
-    Seen: the original implementation.
+    Mechanism: an entry is identified by the session (client and sequence number) that wrote it.
+        Python takes ``{}`` for false, so such an entry seems to have no session, and gets a new
+        one.
+    Seen: the original implementation of gossip-Raft.
     Needs: a client that writes ``{}``.
     Revealed by: log matching.
     """
@@ -166,7 +171,7 @@ class UnlimitedBatches(Rules):
 
     Mechanism: batches have no limit, so a long backlog outgrows the largest message, again and
         again.
-    Seen: the original implementation; raft-grpc-transport pull request 9.
+    Seen: the original implementation of gossip-Raft; raft-grpc-transport pull request 9.
     Needs: a node that was away while much was written, and a transport that limits messages.
     Revealed by: a node that never converges.
     """
@@ -177,12 +182,11 @@ class UnlimitedBatches(Rules):
 
 
 class TrustsOldMatch(Rules):
-    """The source answers a held-back pull without checking that the two logs still match.
+    """The sync source answers a waiting pull without checking that the two logs still match.
 
-    Mechanism: a deposed leader still holds a follower's pull, and wakes when there are more
-        entries. It does not compare the logs again, and sends the new leader's entries and commit
-        point as if they followed the entries that it had sent as leader. (In Raft it sends them in
-        its old term, so that the follower believes that it leads.)
+    Mechanism: a leader holds back a follower's pull until there are more entries. Meanwhile it is
+        deposed, and replaces the end of its log with the new leader's entries. It then sends those
+        entries and the new commit point, as if they continued the follower's log.
     Seen: hashicorp/raft.
     Needs: five nodes; a leader that is deposed and catches up with its successor, while a follower
         that knows nothing of that waits for it.
@@ -198,13 +202,12 @@ class TrustsOldMatch(Rules):
 
 
 class TakesNothingForMatch(Rules):
-    """The source skips the log comparison if it has no entry at the puller's last index.
+    """The sync source skips the log comparison if it has no entry at the puller's last index.
 
-    Mechanism: the source cannot read the entry before the requested ones, and mistakes "no entry"
-        for the beginning of the log, where there is nothing to compare. In openraft an error of the
-        disk was the cause. Our nodes read their logs from memory, so here the cause is a puller
-        whose log is longer than the source's: its tail counts as a part of the source's log.
-    Seen: openraft issue 1795.
+    Mechanism: the source mistakes "no such entry" for the beginning of the log, where there is
+        nothing to compare. A puller whose log is longer than the source's is therefore told that
+        the logs match, and keeps its divergent entries.
+    Seen: openraft issue 1795, where a disk error made the entry unreadable.
     Needs: a deposed leader with a longer tail.
     Revealed by: the commit rule; state-machine safety.
     """
@@ -216,8 +219,8 @@ class TakesNothingForMatch(Rules):
 class WaitsForEver(Rules):
     """The follower waits for the answer to its pull for as long as it takes.
 
-    Mechanism: the call has no deadline, and nothing else is begun before it ends. A peer that
-        accepts it and stays silent, or a lost answer, stops the node for good.
+    Mechanism: the pull has no deadline, and no other pull begins before it ends. So the node stops
+        replicating for good if the answer is lost, or if the sync source never sends one.
     Seen: openraft issue 1810: one call held up the main loop.
     Needs: a lost message.
     Revealed by: nodes that never converge.
@@ -236,7 +239,7 @@ class PullsInCircles(Rules):
     """The node pulls from nodes that are not ahead of it, even from those that pull from it.
 
     Mechanism: nodes that lost the leader choose each other, and see no reason to change.
-    Seen: Schultz, TLA+ conference 2019: MongoDB.
+    Seen: MongoDB, according to Schultz's talk at the TLA+ conference 2019.
     Needs: five nodes, of which two have no link to the leader.
     Revealed by: nodes that never converge.
     """
@@ -308,7 +311,7 @@ MUTANTS = (
     Mutant(
         name="ignores-incarnation",
         ids=("M17",),
-        summary="Nodes still count what a node reported before it lost its disk.",
+        summary="Entries that a node lost with its disk still count towards commits.",
         breaks=("leader completeness", "durability"),
         needs=(Need.CRASH, Need.PEACE),
         revealed_by=(
@@ -320,7 +323,7 @@ MUTANTS = (
     Mutant(
         name="unchecked-pull",
         ids=("S12",),
-        summary="A source sends the entries after an index, whatever entry the puller has there.",
+        summary="A sync source sends entries without checking that the puller's log matches.",
         breaks=("log matching", "state-machine safety"),
         needs=(
             Need.ELECTION,
@@ -362,7 +365,7 @@ MUTANTS = (
     Mutant(
         name="first-index-is-none",
         ids=("S15",),
-        summary="A source treats a follower that has only the first entry as if it had none.",
+        summary="A sync source refuses the pull of a follower that has exactly one entry.",
         breaks=("liveness",),
         needs=(Need.SMALL_BATCHES,),
         revealed_by=("claim",),
@@ -371,7 +374,7 @@ MUTANTS = (
     Mutant(
         name="wraps-empty-anew",
         ids=("S16",),
-        summary="A follower changes the client session of an empty entry when it copies it.",
+        summary="A follower changes the client session of a pulled entry whose content is {}.",
         breaks=("log matching",),
         needs=(Need.EMPTY,),
         revealed_by=(
@@ -395,7 +398,7 @@ MUTANTS = (
     Mutant(
         name="trusts-old-match",
         ids=("N02",),
-        summary="A deposed leader answers a waiting pull without comparing the logs again.",
+        summary="A deposed leader answers an old pull, though its own log has changed meanwhile.",
         breaks=("log matching", "state-machine safety"),
         needs=(Need.PARTITION, Need.DELAY),
         nodes_min=5,
@@ -424,7 +427,7 @@ MUTANTS = (
     Mutant(
         name="waits-for-ever",
         ids=("N16",),
-        summary="A follower whose pull is not answered waits for the answer for ever.",
+        summary="A follower waits for ever if its pull gets no answer.",
         breaks=("liveness",),
         needs=(Need.LOSS,),
         revealed_by=("claim",),
@@ -433,7 +436,7 @@ MUTANTS = (
     Mutant(
         name="source-circle",
         ids=("M05",),
-        summary="Nodes cut off from the leader pull from each other instead of a node ahead.",
+        summary="Nodes cut off from the leader pull from each other, not from an up-to-date node.",
         breaks=("liveness",),
         needs=(Need.SHUNNED, Need.PEACE),
         nodes_min=5,

@@ -20,7 +20,8 @@ class LabelsOneAhead(Rules):
 
     Mechanism: the last applied index is confused with the next index to apply.
     Needs: compaction while the next entry is in the log, then a restart or a follower far behind.
-    Revealed by: a snapshot that is not the replayed log; an entry that one node never applied.
+    Revealed by: a snapshot that differs from the result of replaying the log; an entry that one
+        node never applied.
     """
 
     def compaction_point(self, applied: LogIndex, last: LogIndex) -> LogIndex:
@@ -30,7 +31,7 @@ class LabelsOneAhead(Rules):
 class CompactsBeyondCommit(Rules):
     """The node compacts all of its log, committed or not.
 
-    Mechanism: the length of the log decides, not the commit index.
+    Mechanism: the node compacts up to its last entry instead of its last applied entry.
     Needs: a leader in a minority, and a small snapshot threshold.
     Revealed by: a snapshot of uncommitted entries, which the node takes for committed after a
         restart.
@@ -45,7 +46,8 @@ class LeavesOutSessions(Rules):
     """The node takes snapshots without the table of sessions.
 
     Mechanism: only keys and values are treated as state.
-    Needs: compaction, a restart or a follower far behind, then a repeated request.
+    Needs: three things in order: compaction; a restart or a follower far behind; a repeated
+        request.
     Revealed by: a request that takes effect twice; states that differ between nodes.
     """
 
@@ -77,7 +79,7 @@ class LeavesOutMembership(Rules):
         entries that changed them are compacted.
     Seen: SwarmKit pull request 238.
     Needs: a membership change, compaction and a restart.
-    Revealed by: nodes that disagree on who is counted; two quorums without a common node.
+    Revealed by: nodes that disagree on who the voters are; two quorums without a common node.
     """
 
     def membership_in_snapshot(
@@ -88,13 +90,13 @@ class LeavesOutMembership(Rules):
 
 
 class LeavesOutLastChange(Rules):
-    """The node takes snapshots with the membership before the last entry in them.
+    """The node stores the old membership in a snapshot whose last entry is a membership change.
 
     Mechanism: the snapshot is taken as soon as an entry is applied, and the membership that the
         entry names is noted only afterwards.
     Seen: dragonboat; MatrixOne pull request 23279.
     Needs: a snapshot right after a membership change, and a restart.
-    Revealed by: nodes that disagree on who is counted; two quorums without a common node.
+    Revealed by: nodes that disagree on who the voters are; two quorums without a common node.
     """
 
     def membership_in_snapshot(
@@ -105,15 +107,15 @@ class LeavesOutLastChange(Rules):
 
 
 class KeepsConflictingLog(Rules):
-    """The node installs a snapshot and keeps its log, although the log does not continue it.
+    """The node installs a snapshot, but keeps a log that conflicts with the snapshot.
 
-    Mechanism: the log reaches as far as the snapshot, but has a different entry at that index. So
-        the node refuses whatever follows the snapshot; hashicorp/raft then fetched the snapshot
-        again, and again.
+    Mechanism: the log has an entry at the snapshot's last index, but from another term. So the node
+        refuses the entries that follow the snapshot. In hashicorp/raft it then fetched the snapshot
+        again and again.
     Seen: hashicorp/raft issue 697, found by Antithesis.
     Needs: a node with a long tail that was never committed, and compaction.
-    Revealed by: a node that never converges; here it stops, since it would have to truncate below
-        its commit index.
+    Revealed by: a node that never converges. Hearsay's node stops itself instead, since it would
+        have to truncate below its commit index.
     """
 
     def keeps_log(self, snapshot: Position, held: Position | None) -> bool:
@@ -122,13 +124,13 @@ class KeepsConflictingLog(Rules):
 
 
 class KeepsUncommittedMembership(Rules):
-    """The node installs a snapshot and keeps the membership of an entry that was never committed.
+    """The node keeps an uncommitted membership change in force after a snapshot has replaced it.
 
     Mechanism: the uncommitted entry has a higher index than the entry that set the snapshot's
         membership, so it looks newer, although the snapshot has replaced it.
     Seen: openraft issue 1808.
     Needs: a leader that is cut off with a membership change of its own, and compaction.
-    Revealed by: nodes that disagree on who is counted; two quorums without a common node.
+    Revealed by: nodes that disagree on who the voters are; two quorums without a common node.
     """
 
     def membership_after_snapshot(
@@ -138,13 +140,13 @@ class KeepsUncommittedMembership(Rules):
 
 
 class AppliesTwice(Rules):
-    """The node labels a snapshot with the index before the last entry in it.
+    """The node labels a snapshot with an index that is one too low.
 
     Mechanism: the applied index is saved before the last entry is applied, so that entry is applied
         again after a restart.
-    Seen: etcd 3.5: issue 13766, its index was not saved together with the state.
+    Seen: etcd 3.5, issue 13766: the applied index was not saved together with the state.
     Needs: compaction and a restart.
-    Revealed by: a snapshot that is not the replayed log.
+    Revealed by: a snapshot that differs from the result of replaying the log.
     """
 
     def compaction_point(self, applied: LogIndex, last: LogIndex) -> LogIndex:
@@ -156,8 +158,8 @@ MUTANTS = (
     Mutant(
         name="snapshot-index-ahead",
         ids=("R05",),
-        summary="A node labels a snapshot with the index after its last entry.",
-        breaks=("snapshot equals replayed log", "durability"),
+        summary="A node labels a snapshot with an index that is one too high.",
+        breaks=("a snapshot equals the replayed log", "durability"),
         needs=(
             Need.COMPACTION,
             Need.CRASH,
@@ -268,7 +270,7 @@ MUTANTS = (
     Mutant(
         name="keeps-uncommitted-membership",
         ids=("N08",),
-        summary="A node keeps an uncommitted membership that a snapshot has replaced.",
+        summary="A node keeps an uncommitted membership change that a snapshot has replaced.",
         breaks=("election safety", "leader completeness"),
         needs=(
             Need.MEMBERSHIP,
@@ -290,7 +292,7 @@ MUTANTS = (
         name="applies-twice",
         ids=("R11",),
         summary="A node applies the last entry of a snapshot again after a restart.",
-        breaks=("exactly once", "snapshot equals replayed log"),
+        breaks=("exactly once", "a snapshot equals the replayed log"),
         needs=(
             Need.COMPACTION,
             Need.CRASH,

@@ -60,12 +60,14 @@ class ExecutesFirstOnly(Rules):
 class SkipsWhileStopping(Rules):
     """The node that is being stopped skips an entry and executes the next.
 
-    Mechanism: entries wait in a queue for the state machine. When the node is asked to end, each is
-        either handed over or dropped, by chance (here, those with an even index are dropped). The
-        state has a gap, and whatever is saved of it keeps the gap.
+    Mechanism: committed entries wait in a queue for the state machine. During a graceful shutdown,
+        some are dropped while later ones are still applied. (This mutant drops those with an even
+        index.) The state has a gap, and a snapshot of it keeps the gap.
     Seen: hashicorp/raft.
-    Needs: a node that is asked to end under load, and takes a snapshot just before it ends.
-    Revealed by: a snapshot that is not the replayed log; results that differ between nodes.
+    Needs: a node that is shut down gracefully under load, and takes a snapshot just before it
+        exits.
+    Revealed by: a snapshot that differs from the result of replaying the log; results that differ
+        between nodes.
     """
 
     def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
@@ -78,7 +80,8 @@ class SkipsWhileStopping(Rules):
 class ReadsSkewed(Rules):
     """The later reads of a transaction see an older state than the first.
 
-    Mechanism: each read takes a snapshot of its own; here, the list without its newest element.
+    Mechanism: each read takes a snapshot of its own. This mutant imitates that: every read but the
+        first omits the newest element of the list that it reads.
     Seen: TiDB 2.1.7: Jepsen 2019.
     Needs: transactions that read two lists while another transaction changes both.
     Revealed by: read skew (G-single).
@@ -90,7 +93,7 @@ class ReadsSkewed(Rules):
 
 
 class ReadsBeforeConcurrent(Rules):
-    """A writing transaction sees the state from before the previous transaction's write.
+    """A transaction that writes misses the latest append to each list that it reads.
 
     Mechanism: this is a read-committed executor: nothing that a transaction read is locked, or
         validated when it writes.
@@ -109,8 +112,7 @@ class KeepsPartOfRefused(Rules):
 
     Mechanism: writes go to the state immediately, and nothing takes them back.
     Needs: a transaction of which one operation is refused.
-    Revealed by: dirty updates, which are the writes of a transaction that claims to have done
-        nothing.
+    Revealed by: dirty updates: writes of a transaction that was reported as refused.
     """
 
     def changes_of_refused(self, changes: Mapping[str, Value]) -> Mapping[str, Value]:
@@ -122,7 +124,11 @@ def _backwards(command: LogCommand) -> LogCommand:
 
 
 def _without_lost(command: LogCommand, later: set[str]) -> LogCommand:
-    """Drop appends to the keys in ``later``, and add the keys of all other appends to ``later``."""
+    """Return ``command`` without the appends that a later append to the same key overwrites.
+
+    Call this on a request's commands from last to first. The set ``later`` collects the keys that
+    were appended to in the commands seen so far.
+    """
     if isinstance(command, Append):
         is_lost = command.key in later
         later.add(command.key)
@@ -174,7 +180,7 @@ MUTANTS = (
         name="skips-while-stopping",
         ids=("N04",),
         summary="A node that is shutting down skips a committed entry and executes the next.",
-        breaks=("state-machine safety", "snapshot equals replayed log"),
+        breaks=("state-machine safety", "a snapshot equals the replayed log"),
         needs=(Need.STOP, Need.COMPACTION),
         revealed_by=("a snapshot equals the replayed log",),
         rules=SkipsWhileStopping,

@@ -12,12 +12,12 @@ from hearsay.system_under_test.names import NodeId
 
 
 class AsksBeforeSync(Rules):
-    """The candidate asks for votes with a term and a last entry that are not on its disk yet.
+    """The candidate asks for votes before its new term and its last log entry are on disk.
 
-    Mechanism: requests for votes leave before the write that they rest on. After a crash the
-        candidate asks in the same term again, now without that entry, and counts a late vote that
-        was given for the longer log. Votes are identified by their term alone, which is safe only
-        if a candidate never reuses a term.
+    Mechanism: the candidate sends its requests, crashes, and loses both the term and the entry.
+        After the restart it campaigns in the same term again, with a shorter log, and counts a late
+        vote that was given for the longer log. Votes are identified by their term alone, which is
+        safe only if a candidate never reuses a term.
     Seen: etcd/raft issue 551.
     Needs: a candidate that crashes after it has asked, and a late answer.
     Revealed by: a position that is reported before it is on disk; a leader that lacks what is
@@ -35,10 +35,10 @@ class AsksBeforeSync(Rules):
 class TakesAdoptionForVote(Rules):
     """The node votes for a candidate as soon as it adopts the candidate's term.
 
-    Mechanism: term and vote are one value, and a node that sees a higher value adopts it before
-        comparing the logs. Its answer then contains the candidate's own value, which the candidate
-        counts as a vote. The pre-vote still compares the logs, so this matters only if the voter
-        gets new entries between the pre-vote and the vote.
+    Mechanism: in openraft, term and vote are stored as one pair (term, candidate). A node that sees
+        a higher pair in a vote request adopts it before comparing the logs, and so has voted. The
+        pre-vote still compares the logs, so this matters only if the voter gets new entries between
+        the pre-vote and the vote.
     Seen: openraft pull request 1220, databend pull request 16175.
     Needs: a contested election, while the previous leader still commits.
     Revealed by: leader completeness; lost writes.
@@ -63,8 +63,9 @@ class ForgetsVoteForLeader(Rules):
         of the same term that comes late gets a second vote.
     Seen: Camunda issue 5356.
     Needs: two candidates in one term, and a request that arrives after the election.
-    Revealed by: two votes in one term. In Camunda that led to two leaders. Here it does not,
-        because the second vote carries gossip that there is a leader already.
+    Revealed by: two votes in one term. In Camunda that led to two leaders. In Hearsay it does not:
+        the gossip sent with the second vote tells the candidate that there is a leader already, so
+        it gives up.
     """
 
     def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
@@ -72,12 +73,11 @@ class ForgetsVoteForLeader(Rules):
 
 
 class RefusesFormerLeader(Rules):
-    """The node still believes in a leader that has stepped down, and refuses its vote to everybody,
-    even to that leader.
+    """The followers do not notice that their leader has stepped down, and refuse all votes.
 
-    Mechanism: only another leader, or a new term, replaces the leader that a node knows. The others
-        still hear the former leader, so they do not campaign. When it campaigns itself, they refuse
-        because they believe that they have a leader.
+    Mechanism: a follower forgets its leader only for another leader or a new term. The followers
+        still get messages from the former leader, so they do not campaign. When the former leader
+        campaigns, they refuse even it, because they believe that they have a leader.
     Seen: hashicorp/raft pull request 605: two of three nodes ran, and nobody could lead.
     Needs: a leader that can send but not receive, and therefore steps down.
     Revealed by: no leader.
@@ -106,7 +106,7 @@ MUTANTS = (
     Mutant(
         name="adoption-is-a-vote",
         ids=("N09",),
-        summary="A node votes for a candidate on adopting its term, without comparing logs.",
+        summary="A node votes for any candidate with a higher term, without comparing logs.",
         breaks=("leader completeness", "durability"),
         needs=(Need.ELECTION, Need.FLAPPING, Need.DELAY),
         revealed_by=(
@@ -134,7 +134,7 @@ MUTANTS = (
     Mutant(
         name="refuses-former-leader",
         ids=("N13",),
-        summary="Nodes do not notice that the leader stepped down, and refuse all vote requests.",
+        summary="Nodes refuse all votes because they still believe in a leader that stepped down.",
         breaks=("liveness",),
         needs=(Need.ONE_WAY_PARTITION, Need.PEACE),
         revealed_by=("claim",),

@@ -12,7 +12,7 @@ from hearsay.system_under_test.wrong_clock import WrongClock
 
 
 def seconds_since_1970() -> int:
-    """Return the wall-clock time in whole seconds; a rebuilt node uses it as its incarnation."""
+    """Return the Unix time in whole seconds: the new incarnation of a node that lost its disk."""
     return int(time.time())
 
 
@@ -32,7 +32,7 @@ async def pause(duration: Nanos) -> None:
 
 
 class MonotonicClock:
-    """Implements the port ``Clock`` on the running event loop."""
+    """Implements ``ports.Clock`` on the running event loop."""
 
     def __init__(self) -> None:
         self._timer: asyncio.TimerHandle | None = None

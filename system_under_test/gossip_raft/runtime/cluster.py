@@ -69,12 +69,12 @@ class NodeSpec:
             start.
         peers: The addresses under which it reaches the other nodes, for instance those of proxies.
         directory: The directory of its data, trace, log and configuration file.
-        timing, topology: The sections of the same names in its configuration file.
+        timing, topology: The sections "timing" and "topology" of its configuration file.
         bug: The name of the mutant to run, if any.
         seed: Seed of its election timeouts; ``None`` draws one from the OS.
         tls: The directory with its certificates; ``None`` for links without TLS.
         metrics: The address at which it serves its metrics, if it does; port 0 means any free port.
-        members: The first members of the cluster; ``None`` for this node and all its peers.
+        members: The initial members of the cluster; ``None`` for this node and all its peers.
         suffers: True if the node accepts fault commands on standard input (``runtime.faults``).
     """
 
@@ -131,9 +131,10 @@ class NodeProcess:
         )
         self._conditions: list[MachineCondition] = []
         self._hindered: dict[MachineCondition, int | None] = {}
-        """The number of file operations slowed or failed before each condition began.
+        """The node's running count of slowed or failed file operations when each condition began.
 
-        The number is ``None`` if the node was paused and could not report it.
+        This is the baseline for measuring a fault's effect. It is ``None`` if the node was paused
+        and could not report it.
         """
         self._is_to_end = False
         self._started: Started | None = None
@@ -249,9 +250,9 @@ class NodeProcess:
         return not self.running
 
     async def _suffer(self, command: Command) -> dict[str, Any]:
-        """Send ``command`` to the node and return its answer; return ``{}`` if there is none.
+        """Send a fault command to the node and return its answer, or ``{}`` if there is none.
 
-        The node may end without answering, because of this command or an earlier fault.
+        There is no answer if this fault or an earlier one has killed the node.
         """
         if not self.running:
             await self._process.ended()  # Report its death, if due, before ``may_end`` changes.

@@ -84,8 +84,8 @@ class Configuration:
     Attributes:
         addresses: The address at which this process reaches each node; port 0 means any free port.
         metrics: The addresses at which nodes serve their metrics, for those that do.
-        members: The first voters of the cluster; ``None`` if all nodes are.
-        timing, topology: The sections of the same names, as written in the file.
+        members: The initial voters of the cluster; ``None`` means all nodes.
+        timing, topology: The sections "timing" and "topology", as written in the file.
     """
 
     file: Path
@@ -282,7 +282,7 @@ class _Object:
         return f"{matched[1].lower()}:{int(matched[2])}"
 
     def directory(self, base: Path) -> Path:
-        """Read the field ``directory`` of an object that has no other field."""
+        """Return the field ``directory``, resolved against ``base``; reject any unread field."""
         directory = base / self.text("directory")
         self.done()
         return directory.absolute()

@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 from hearsay.system_under_test.names import Nanos, NodeId
 
 SEND_MARGIN: Final = Nanos(20_000_000)
-"""An operation this close to its deadline is not sent any more, as with live clients."""
+"""A request is not sent if less than this time is left until its deadline, as in live runs."""
 
 
 class SimulatedClient:
@@ -92,7 +92,7 @@ class SimulatedClient:
             return
         answer: Body = told.answer
         if len(self._transmitted) > 1 and not isinstance(answer, Results):
-            answer = Lost("one of several transmissions was refused")
+            answer = Lost("one attempt was refused, but another may have been executed")
         again = structs.replace(message, request=self._transmitted[-1], body=answer)
         self._obey(self._session.receive(again, self._scheduler.now))
 
@@ -102,7 +102,7 @@ class SimulatedClient:
         self._obey(self._session.undelivered(request, self._scheduler.now))
 
     def connection_broke(self, node: NodeId) -> bool:
-        """Tell the session that ``node`` went down.
+        """Tell this client that ``node`` went down, so its requests there will get no answer.
 
         Return whether any requests to that node were still unanswered.
         """

@@ -52,7 +52,7 @@ LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
 """A node crashes right after a start with probability ``WorldOptions.rare`` times this factor.
 
-The factor makes up for starts being much less frequent than messages.
+``rare`` is a probability per message, and too small for something as infrequent as a start.
 """
 Trace = list[tuple[Nanos, TraceEvent]]
 """The trace of one node across restarts: (true virtual time, event) pairs in recorded order."""
@@ -83,10 +83,10 @@ class ClockOptions:
 class WorldOptions:
     """The settings of a simulated cluster: its nodes, network, disks and clocks.
 
-    ``node`` has the fields of ``NodeConfig`` that differ from its defaults. ``rare`` is the
-    probability, for each message and start, of an unusual event such as a long delay or a crash
-    (after FoundationDB's BUGGIFY). If ``forwarding`` is set, clients let any node pass their writes
-    on, as the gateway does.
+    ``node`` has the fields of ``NodeConfig`` that differ from its defaults. ``rare`` sets how
+    often unusual events happen, such as a long delay of a message or a crash right after a node
+    starts (after FoundationDB's BUGGIFY); it is the probability per message. If ``forwarding`` is
+    set, clients let any node pass their writes on, as the gateway does.
     """
 
     nodes: int = 3
@@ -295,7 +295,7 @@ class SimulatedCluster:
         deadline = scheduler.now + READMISSION_MAX_NS
         while (missing := outsiders(nodes, self.statuses().values())) != ():
             if scheduler.now >= deadline:
-                said.append("not every node was readmitted in time")
+                said.append("not every node rejoined the cluster in time")
                 break
             if missing:
                 said.append((await self.add(missing[0])).words)
@@ -372,7 +372,10 @@ class SimulatedCluster:
         return Evidence("deleted all data on the disk", effect=True)
 
     def _obstacle(self, node: NodeId, *, stays: bool) -> str | None:
-        """Return why it is unsafe to wipe ``node`` (``stays``) or remove it; ``None`` if safe."""
+        """Return why it is unsafe to lose ``node``'s data, or ``None`` if it is safe.
+
+        ``stays`` is true if the node's disk is to be wiped, and false if the node is to be removed.
+        """
         running = [life.host.node.status for life in self.lives.values() if life.alive]
         sound = [one for one in self.nodes if self._is_sound(one)]
         return obstacle_to_loss(node, [one.membership for one in running], sound, stays=stays)
@@ -435,7 +438,7 @@ class SimulatedCluster:
             self.on_death(node, f"{what}: {error}", ())
 
     def _down(self, node: NodeId) -> None:
-        """Handle a node's exit: settle its unfinished write, and break its client connections."""
+        """Handle a node's exit: decide if its unfinished write survives, and disconnect clients."""
         self.disks[node].process_killed()
         late = self.network.late_ns(Link(node, CLIENTS))
         if late:

@@ -1,4 +1,4 @@
-"""Report what happened on simulated links, and whether conditions had an effect."""
+"""Report what happened on simulated links, and whether the injected faults had an effect."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _SAID: Final = (
     ("straggled", "delayed", "message"),
     ("refused", "refused", "request"),
     ("broken", "broke", "connection"),
-    ("late ends", "delayed the end of", "connection"),
+    ("late ends", "delayed the closing of", "connection"),
     ("narrowed", "throttled", "message"),
     (Meddling.DROP_REQUEST.value, "dropped", "request"),
     ("unanswered", "dropped the reply to", "request"),

@@ -52,8 +52,8 @@ class Life:
         """Prepare a life, which begins with ``start``.
 
         The node's events are appended to ``trace``, with the true virtual time. ``on_end`` is
-        called if the life ends by itself: with the error that the node raised, or with ``None``
-        after a crash set by ``crash_at``.
+        called in two cases: with the error if the node raises one, and with ``None`` when a crash
+        scheduled by ``crash_at`` happens.
         """
         self._scheduler = scheduler
         self.now: Final = clock.now
@@ -120,7 +120,7 @@ class Life:
         self._crash_before = (moment, count)
 
     def let_live(self) -> None:
-        """Cancel the crash that ``crash_at`` has set."""
+        """Cancel the crash that was scheduled with ``crash_at``."""
         self._crash_before = None
 
     def clock_changed(self) -> None:
@@ -138,7 +138,10 @@ class Life:
         self._on_end(error)
 
     def _survives(self, moment: Moment) -> bool:
-        """Count one effect toward ``crash_at``, and crash if due; return whether still alive."""
+        """Note that the node has reached ``moment``; return whether it is still alive.
+
+        If ``crash_at`` has scheduled a crash for this occurrence of the moment, the node crashes.
+        """
         if self._crash_before is not None:
             awaited, count = self._crash_before
             if awaited is moment or awaited is Moment.ANY:

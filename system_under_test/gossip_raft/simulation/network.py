@@ -50,7 +50,7 @@ class Bounce(Protocol):
 HELD_UP: Final = 0.7
 HELD_UP_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
-"""The limits of rare events (see ``WorldOptions.rare``).
+"""These three constants describe the rare network events of ``WorldOptions.rare``.
 
 With probability ``HELD_UP``, a rare event delays one message by up to ``HELD_UP_MAX_NS``. Otherwise
 it makes the message's link drop everything for up to ``BURST_MAX_NS``.
@@ -126,8 +126,8 @@ class SimulatedNetwork:
         """Link ``nodes`` with each other and with the clients.
 
         ``to_node`` returns the function that delivers to a node, and ``to_clients`` delivers to
-        clients. ``bounce`` notifies the sender of a request that was visibly rejected. ``rare`` is
-        the probability that a message gets a long delay or starts a burst of losses
+        clients. ``bounce`` tells a sender that its request was rejected (not silently lost).
+        ``rare`` is the probability that a message gets a long delay or starts a burst of losses
         (``_send_strangely``).
         """
         self._usual = 1.0 - rare
@@ -256,7 +256,7 @@ class SimulatedNetwork:
         fate = fate_of_request(impairment.meddled, method, self._random)
         waiting = list(impairment.waiting)
         if fate != UNHARMED:
-            assert fate.how is not None, "only Meddled conditions can cause this fate"
+            assert fate.how is not None, "a request was harmed, but by no Meddled condition"
             route.did[fate.how.value] += fate.how is not Meddling.DROP_REPLY
         if fate.status:
             self._scheduler.at(now + 2 * route.base, self._fail, message)
@@ -312,7 +312,11 @@ class SimulatedNetwork:
     def impose(
         self, links: Collection[Link], condition: Condition, clients: Collection[str] = ()
     ) -> None:
-        """Impose ``condition`` on ``links``; ``clients`` names the currently connected clients."""
+        """Impose ``condition`` on ``links``.
+
+        ``clients`` names the clients that are connected now. ``HalfOpen`` and ``Crowded`` need
+        that, because they treat existing connections differently from new ones.
+        """
         self._imposed.append(_Imposed(frozenset(links), condition, self._counted(links)))
         if isinstance(condition, Flapping):
             self._flaps.append(flap := _Flap(links, condition))
@@ -336,7 +340,7 @@ class SimulatedNetwork:
                 self._imposed.remove(imposed)
                 break
         else:
-            return Evidence("this condition was not active", effect=False)
+            return Evidence("nothing to undo: the fault was not active", effect=False)
         if isinstance(condition, Flapping):
             for flap in self._flaps:
                 if flap.links == frozenset(links) and flap.flapping == condition:
@@ -367,7 +371,7 @@ class SimulatedNetwork:
                 route.impairment.admitted.pop(client, None)
 
     def late_ns(self, link: Link) -> int:
-        """Return the extra nanoseconds that the close of a connection takes to cross ``link``."""
+        """Return by how many nanoseconds ``SlowClose`` faults on ``link`` delay a disconnect."""
         route = self._routes[link.source][link.target]
         late = 0 if route.impairment is None else route.impairment.slow_close_ns
         route.did["late ends"] += late > 0
@@ -378,7 +382,11 @@ class SimulatedNetwork:
             self._transmit(route, message, 1)
 
     def _watch(self, links: Collection[Link]) -> None:
-        """Tell the reverse route of each of ``links`` whether it may have to drop replies."""
+        """Tell the opposite direction of each link whether the link has a ``DROP_REPLY`` fault.
+
+        That fault is imposed on the link that carries the requests, but the replies that it drops
+        travel the other way.
+        """
         for link in links:
             drops = any(
                 isinstance(condition, Meddled) and condition.how is Meddling.DROP_REPLY
@@ -387,7 +395,7 @@ class SimulatedNetwork:
             self._routes[link.target][link.source].watch(drops)
 
     def _flap(self, flap: _Flap) -> None:
-        """Begin the next period of a ``Flapping``: cut its links, or lift the cut."""
+        """Cut or restore the links of a ``Flapping`` fault as due, and schedule the next switch."""
         if flap.is_over:
             return
         if (cuts := flap.flapping.cuts_in(flap.period)) != flap.cuts:

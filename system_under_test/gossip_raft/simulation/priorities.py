@@ -3,8 +3,8 @@
 Probabilistic concurrency testing (Burckhardt, Kothari, Musuvathi & Nagarakatte, ASPLOS 2010) always
 runs the thread with the highest priority that can run. Priorities are random, and at d - 1 random
 points the running thread's priority falls below all others. A bug that needs only d ordering
-constraints is then found with a known minimum probability. Ozkan et al. (OOPSLA 2018) do this to
-chains of messages.
+constraints is then found with a known minimum probability. Ozkan et al. (OOPSLA 2018) give such
+priorities to chains of messages instead of threads.
 
 Here no message may wait forever, because nodes have timeouts. Instead, the lower a message's
 priority, the longer it is delayed. That loses PCT's guarantee but keeps its bias: a few senders are
@@ -21,7 +21,11 @@ from typing import Final, Protocol
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 STEEPNESS: Final = 4
-"""Delay grows with rank to this power, so only the slowest sixth gets over half the maximum."""
+"""The exponent in ``delay = delay_max_ns * rank ** STEEPNESS``.
+
+A link's rank runs from 0 (highest priority) to 1 (lowest). With the exponent 4, only about a sixth
+of the links get more than half the maximum delay.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""One directed link of a simulated network, and what is imposed on it."""
+"""One directed link of a simulated network, and the fault conditions that are active on it."""
 
 from __future__ import annotations
 
@@ -111,7 +111,8 @@ FAIR: Final = MessageOdds()
 class Impairment:
     """The combined effect of a route's conditions, except for those that ``Route`` holds itself.
 
-    ``Route`` holds cuts, weather and the first uniform ``Slow``.
+    ``Route`` itself handles the common conditions: ``Cut``, ``Weather`` (random loss, duplication
+    and delay), and the first ``Slow`` whose delay is uniformly distributed.
 
     Attributes:
         slow: Further delays, each of which is drawn again for every message.
@@ -151,7 +152,10 @@ class Impairment:
         self.waiting: list[Message] = []
 
     def admits(self, source: str) -> bool:
-        """Return whether the link accepts a request from ``source``, which is then connected."""
+        """Return whether the link accepts a request from ``source``.
+
+        If connections are limited, accepting a new sender also uses up one of them.
+        """
         if self.refuses:
             return False
         if self.connections_max is not None and source not in self.admitted:
@@ -165,7 +169,8 @@ class Route:
     """The current state of one directed link: its latency, conditions and counters.
 
     ``is_plain`` means that no fault applies, so a message only has its normal latency.
-    ``is_watched`` means that some replies on this link may have to be dropped.
+    ``is_watched`` means that a ``DROP_REPLY`` fault is active in the opposite direction, so each
+    reply on this link is checked for whether the fault drops it.
     """
 
     __slots__ = (
@@ -205,14 +210,21 @@ class Route:
             self.deliver(message)
 
     def impose(self, condition: Condition, connected: Iterable[str]) -> None:
-        """Impose ``condition``; ``connected`` are the senders that have a connection now."""
+        """Add ``condition`` to this link's active conditions.
+
+        ``connected`` lists the senders that have a connection now. ``HalfOpen`` and ``Crowded``
+        treat them differently from later senders.
+        """
         self.conditions.append(condition)
         if isinstance(condition, Cut):
             self._end_burst()
         self._set(connected)
 
     def lift(self, condition: Condition) -> list[Message]:
-        """Remove one occurrence of ``condition``; return the held-back requests to send now."""
+        """Undo one ``impose`` of ``condition``, which may have been imposed several times.
+
+        Return the requests that were held back for reordering and must be sent now.
+        """
         if condition not in self.conditions:
             return []
         self.conditions.remove(condition)
@@ -236,7 +248,7 @@ class Route:
         self.bursting = False
 
     def _set(self, connected: Iterable[str]) -> None:
-        """Compute the link's cut, delay, weather and impairment from ``self.conditions``."""
+        """Compute from ``self.conditions`` how this link drops, delays and repeats messages."""
         before = self.impairment
         self.cut = self.bursting
         self.extra = self.extra_jitter = 0
@@ -265,7 +277,7 @@ class Route:
         )
 
     def watch(self, watched: bool) -> None:
-        """Set whether some replies on this link may have to be dropped."""
+        """Turn on or off the check of each reply on this link against ``DROP_REPLY`` faults."""
         self.is_watched = watched
         self._set(())
 
@@ -275,9 +287,10 @@ class Route:
         self.is_plain = False
 
     def end_burst(self, faults: int) -> None:
-        """End a burst of losses, unless a fault has ended it already.
+        """End a burst of losses, unless it has ended already.
 
-        ``faults`` is the value that ``self.faults`` had when the burst began.
+        Imposing a cut or lifting any condition ends a burst early, and increments ``self.faults``.
+        The argument ``faults`` is that counter's value from when the burst began.
         """
         if self.faults == faults:
             self.bursting = False
@@ -292,8 +305,9 @@ def _add(
 ) -> None:
     """Add ``condition`` to ``impairment``.
 
-    The admitted and half-open senders are carried over from ``before``, the route's previous
-    impairment. If it has none, they are taken from ``connected``, the senders connected now.
+    ``HalfOpen`` and ``Crowded`` each track a set of senders: those whose requests are lost, and
+    those that hold a connection. The set is carried over from ``before``, the link's previous
+    impairment. For a new condition it is taken from ``connected``, the senders connected now.
     """
     match condition:
         case Refusing():
@@ -323,7 +337,10 @@ def _add(
 
 
 def _together(imposed: list[Weather], own: MessageOdds) -> MessageOdds:
-    """Return the combined odds of all ``imposed`` weathers, or ``own`` if there are none."""
+    """Merge the loss, duplication and delay probabilities of several ``Weather`` conditions.
+
+    If none is imposed, return ``own``, the link's default probabilities.
+    """
     if not imposed:
         return own
     if len(imposed) == 1:  # Taken as it is, without rounding.

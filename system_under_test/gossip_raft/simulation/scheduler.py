@@ -43,12 +43,12 @@ class Scheduler:
 
     def at(self, time: int, act: Act, argument: Any = None) -> None:
         """Arrange for ``act(argument)`` to be called at ``time``, which must not be in the past."""
-        assert time >= self.now, f"{time} is past, it is {self.now}"
+        assert time >= self.now, f"cannot schedule at {time}: the time is already {self.now}"
         self._planned += 1
         heappush(self._heap, (time, self._planned, act, argument))
 
     def run(self, goal: Goal, until: int = FOREVER) -> None:
-        """Run events in order until ``goal`` is reached or no more are due by the time ``until``.
+        """Run events in order until ``goal`` is reached, but none that is due after ``until``.
 
         An event may call this, too: the nested call runs further events before that event returns.
         """

@@ -34,7 +34,7 @@ from hearsay.system_under_test.names import MS, NodeId
 RETRY_NS: Final = 500 * MS
 """Time between two attempts to write to a full disk."""
 REBUILT: Final = 1_000_000
-"""Each rebuild of a lost disk starts at the next multiple of this as its incarnation.
+"""A node whose disk is rebuilt for the n-th time gets the incarnation ``n * REBUILT``.
 
 No node restarts this many times, so the new incarnation exceeds all earlier ones.
 """
@@ -91,7 +91,7 @@ class SimulatedDisk:
         self._is_torn = False
         self._is_lost = False
         self._conditions: list[tuple[DiskCondition, int]] = []
-        """The active conditions, each with the value of ``_hindered`` when it was imposed."""
+        """The active conditions, each with the count of slowed or failed writes at its start."""
         self._hindered = 0
         self._slow_ns = 0
         self._is_read_only = False
@@ -103,10 +103,10 @@ class SimulatedDisk:
     def open(self) -> str:
         """Prepare the disk for a start of the node; return a description of any damage, or "".
 
-        An unfinished last record is cut off. After any other damage the disk is reset to the state
-        from which a node recovers a lost disk.
+        An unfinished last record is cut off. After any other damage the disk is emptied and marked
+        as lost, so that the node recovers its data from the other nodes.
         """
-        assert self._writing is None, "the previous life has not ended"
+        assert self._writing is None, "a write from before the node's restart is still under way"
         problem = "the last record was incomplete" if self._is_torn else ""
         try:
             state = self._recovered()
@@ -115,7 +115,7 @@ class SimulatedDisk:
             state = disk_lost(Incarnation(self._rebuilt * REBUILT))
             self._records = list(anew(self._owner, state, None))
             self._snapshot = None
-            problem = f"record {damaged}; rebuilt from the other nodes"
+            problem = f"damage at log record {damaged}; the node is rebuilt from the other nodes"
         self._is_torn = self._is_lost = self._snapshot_is_damaged = False
         self._hard, self._log, self._base = state.hard, list(state.log), state.base
         return problem
@@ -125,10 +125,10 @@ class SimulatedDisk:
         return self._recovered()
 
     def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-        """Write ``persist``, and call ``durable`` when its sync is done.
+        """Start writing one record, and invoke the callback ``durable`` once it is synced.
 
         Raises:
-            SyncFailed: The disk is read-only, or its sync fails (law 3 of this class).
+            SyncFailed: The disk is read-only, or its sync fails.
         """
         assert self._writing is None, "the host persists one thing at a time"
         if self._is_read_only or self._fails_next_sync:
@@ -232,19 +232,20 @@ class SimulatedDisk:
         """Damage a durable record or the snapshot; return which was hit.
 
         The last record is never hit. Damage there looks like an unfinished write (law 3 of
-        ``core.log.durable_log``), so the node could not notice that it has lost data.
+        ``core.log.durable_log``), so the node would drop the record without noticing the loss.
         """
         parts = len(self._records) - 1 + (self._snapshot is not None)
         if parts <= 0:
             return Evidence(
-                "damaged nothing: the loss of the last record would go unnoticed", effect=False
+                "damaged nothing: a flip in the log's only record would pass for a torn write",
+                effect=False,
             )
         at = int(self._random() * parts)
         if at == len(self._records) - 1:
             self._snapshot_is_damaged = True
             return Evidence("flipped a bit of the snapshot", effect=True)
         self._records[at] = None
-        return Evidence(f"flipped a bit of record {at} of {len(self._records)}", effect=True)
+        return Evidence(f"flipped a bit of log record {at} of {len(self._records)}", effect=True)
 
     def lose(self, *, unnoticed: bool = False) -> None:
         """Delete everything. The node notices the loss when it starts, unless ``unnoticed``."""

@@ -124,10 +124,10 @@ def test_a_right_log_is_valid_and_one_that_forgets_is_not(seed: int) -> None:
 
 
 def played(rng: random.Random, *, forgets: bool) -> History:
-    """Simulate clients of two logs, one transaction at a time; each sends before it polls.
+    """Simulate clients that send to and poll two logs, one operation at a time.
 
-    Offsets have gaps, polls are late and partial, and some answers are lost. A log that ``forgets``
-    drops a message in the middle, which it had acknowledged.
+    Offsets have gaps, and polls may return only some of the new messages. If ``forgets`` is set,
+    the logs lose some messages that they have acknowledged.
     """
     logs: dict[str, list[tuple[int, int]]] = {"x": [], "y": []}
     positions: dict[tuple[int, str], int] = {}

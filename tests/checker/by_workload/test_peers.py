@@ -61,7 +61,10 @@ BAD = [
         "2: txn { read z; read x } -> 2 | 1 [0, 9]\n3: txn { read z; read x } -> 2 | 2 [0, 9]",
     ),
 ]
-"""Workload, kind of the anomaly, history. Calls without times come one after the other."""
+"""Invalid histories, as (workload, expected kind of anomaly, history).
+
+Calls without times come one after the other.
+"""
 
 GOOD = [
     ("bank", "0: txn { read a; read b } -> 0.1 | 0.7\n0: txn { read a; read b } -> 0.3 | 0.5"),
@@ -135,12 +138,12 @@ def test_what_was_left_out_is_told_with_its_reason() -> None:
     verdict = judged(BankChecker(total=10), text)
     assert isinstance(verdict, Valid)
     assert verdict.observed.left_out == (
-        ("transactions that also write", 1),
-        ("reads that name no accounts", 1),
+        ("read-write transactions", 1),
+        ("plain reads outside a transaction", 1),
     )
     assert verdict.note == (
-        "1 snapshot; 2 accounts; left out: 1 transaction that also writes, "
-        "1 read that names no accounts"
+        "1 snapshot; 2 accounts; left out: 1 read-write transaction, "
+        "1 plain read outside a transaction"
     )
 
 

@@ -19,12 +19,12 @@ WRONG = {
     "ordered": (
         WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 9, 4, 7, 2, 7, 3] [6, 7]",
         "misordered-events",
-        "process 1, which was at revision 9 of x, saw event 2 of revision 7 next",
+        "process 1 had reached revision 9 of x, but then saw event 2 of revision 7",
     ),
     "ordered, after the revision that was asked for": (
         WRITTEN + "\n1: txn { poll x 8 } -> [7, 2, 7, 3, 9, 4] [6, 7]",
         "misordered-events",
-        "process 1, which was at revision 8 of x, saw event 2 of revision 7 next",
+        "process 1 had reached revision 8 of x, but then saw event 2 of revision 7",
     ),
     "ordered in time": (
         """
@@ -32,23 +32,23 @@ WRONG = {
         1: txn { send x 2 } -> 4                  [2, 3]
         2: txn { poll x 0 } -> [4, 2, 9, 1]       [4, 5]""",
         "misordered-events",
-        "in x, event 2, which has revision 4, was written after event 1, which has revision 9",
+        "event 2 (revision 4) was written to x after event 1 (revision 9)",
     ),
     "unique": (
         WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 4, 1] [6, 7]",
         "duplicate-event",
-        "process 1, which was at revision 4 of x, saw event 1 of revision 4 twice",
+        "process 1 had reached revision 4 of x, and saw event 1 of revision 4 twice",
     ),
     "unique, whatever its revision": (
         WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 5, 1] [6, 7]",
         "duplicate-event",
-        "event 1 of x has revisions 4 and 5, but fewer writes",
+        "event 1 appears in x at revisions 4 and 5, more often than it was written",
     ),
     "complete": (
         WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 9, 4] [6, 7]",
         "missed-event",
-        "process 1 watched x from revision 0 to 9 without seeing event 2 of revision 7, which "
-        "process 0 wrote",
+        "process 1 watched x from revision 0 to 9 without seeing event 2 of revision 7, although "
+        "process 0 wrote that event",
     ),
     "complete, if another watch shows what was written": (
         """
@@ -57,8 +57,8 @@ WRONG = {
         2: txn { poll x 0 } -> [4, 1, 5, 2]       [2, 3]
         3: txn { poll x 0 } -> [5, 2]             [2, 3]""",
         "missed-event",
-        "process 3 watched x from revision 0 to 5 without seeing event 1 of revision 4, which "
-        "process 2 saw",
+        "process 3 watched x from revision 0 to 5 without seeing event 1 of revision 4, although "
+        "process 2 saw that event",
     ),
     "resumable": (
         WRITTEN
@@ -66,8 +66,8 @@ WRONG = {
         1: txn { poll x 0 } -> [4, 1]             [6, 7]
         1: txn { poll x 5 } -> [9, 4]             [8, 9]""",
         "missed-event",
-        "process 1 watched x from revision 5 to 9 without seeing event 2 of revision 7, which "
-        "process 0 wrote",
+        "process 1 watched x from revision 5 to 9 without seeing event 2 of revision 7, although "
+        "process 0 wrote that event",
     ),
     "atomic": (
         WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 7, 2] [6, 7]",
@@ -88,22 +88,22 @@ WRONG = {
         1: txn { poll x 0 } -> [4, 1]             [0, 1]
         0: txn { send x 1 } -> 4                  [2, 3]""",
         "future-event",
-        "process 1 saw event 1 of x before process 0 wrote it",
+        "process 1 saw event 1 in x before process 0 wrote it",
     ),
     "nothing that nobody wrote": (
         "0: txn { poll x 0 } -> [4, 1]            [0, 1]",
         "unwritten-event",
-        "process 0 saw event 1 of x, but nobody wrote it",
+        "process 0 saw event 1 in x, but nobody wrote it",
     ),
     "nothing that was refused": (
         """
         0: txn { send x 1 }: failed (no leader)   [0, 1]
         1: txn { poll x 0 } -> [4, 1]             [2, 3]""",
         "unwritten-event",
-        "process 1 saw event 1 of x, although process 0 failed to write it",
+        "process 1 saw event 1 in x, although its write by process 0 had failed",
     ),
 }
-"""A history that breaks each guarantee, its anomaly, and the words that describe it."""
+"""Maps each guarantee to (a history that breaks it, the kind of anomaly, its description)."""
 
 RIGHT = {
     "ordered and complete": WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 7, 2, 7, 3, 9, 4] [6, 7]",

@@ -467,4 +467,4 @@ def test_what_is_added_while_a_set_is_read_for_the_last_time_may_be_missing() ->
     history = parse_history("0: add s 1 [0, 1]\n1: read s -> [1] [2, 9]\n0: add s 2 [3, 4]")
     verdict = checker.check(history, Budget())
     assert isinstance(verdict, Valid)
-    assert verdict.observed.left_out == (("elements without a later read", 1),)
+    assert verdict.observed.left_out == (("elements added after the last read began", 1),)

@@ -177,9 +177,10 @@ def test_a_history_without_an_observation_proves_nothing_and_says_what_it_has() 
 
 
 def hard_key(key: str, writers: int, first: int = 0) -> str:
-    """Make many concurrent writes, all of them read, with reads that keep every order possible.
+    """Return the text of a history on one key whose linearizability is expensive to decide.
 
-    One value is written twice, so that only a search can decide it.
+    All writes and reads overlap, so the reads rule out no order of the writes. One value is written
+    twice, so that the fast algorithms do not apply and a search is needed.
     """
     lines = [f"{first + number}: write {key} {number} [1, 1000]" for number in range(writers)]
     lines.append(f"{first + 49}: write {key} 0 [1, 1000]")

@@ -29,7 +29,7 @@ MODEL = CasRegister()
 
 
 def few_answered(rng: random.Random) -> list[Op]:
-    """Make calls on a register with three values, half of them unanswered, some answers wrong."""
+    """Make a history of a three-valued register: about half the calls crash; answers are random."""
 
     def call() -> Call:
         if rng.random() < 0.4:
@@ -111,7 +111,7 @@ def test_a_value_that_came_too_often_is_explained_by_counting() -> None:
     assert isinstance(verdict, Invalid)
     anomaly = verdict.anomalies[0]
     assert "times from" in anomaly.explanation
-    assert "each time a different operation must have written it, but only" in anomaly.explanation
+    assert "each appearance needs a write of its own, but only" in anomaly.explanation
     assert len(anomaly.evidence) < 60
 
 

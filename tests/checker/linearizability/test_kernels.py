@@ -1,4 +1,4 @@
-"""The search's kernels need an option of numba that is not documented; here is why."""
+"""Show that the search's kernels need an undocumented numba option to avoid reference counting."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ MEMORY = Memory(np.arange(6, dtype=np.int64).reshape(3, 2), np.array([1, 2, -1])
 
 
 def code_of(compiled: Callable[[Callable[..., Any]], Any]) -> str:
-    """Return the LLVM code of a kernel that, like the search's, reads an array in a tuple."""
+    """Compile a sample kernel with the decorator ``compiled``, and return its LLVM code.
+
+    The sample reads arrays from a named tuple, as the kernels of the linearizability search do.
+    """
 
     def covers(better: Int64s, worse: Int64s) -> bool:
         for at in range(better.size):  # noqa: SIM110  numba knows no generators here

@@ -1,8 +1,8 @@
-"""The searches agree with the definition on very many small histories of every model.
+"""The searches agree with a brute-force check on very many small histories of every model.
 
-Only verdicts are compared, and the definition caches the model's answers, so that one history takes
-less than a millisecond. This file takes half an hour of one core if run with ``--histories
-100000``.
+Only verdicts are compared, and the brute-force check caches the model's answers, so that one
+history takes less than a millisecond. This file takes half an hour of one core if run with
+``--histories 100000``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Changes to a history that must not change its verdict, or only in one direction."""
+"""Some changes to a history must keep its verdict; others must keep a valid history valid."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SHAPE = Shape(ops=30, processes=4, unknown=0.05)
 
 
 def renumbered(ops: list[Op]) -> History:
-    """Sort by invocation, and give each operation its own process, as intervals may overlap now."""
+    """Make a history with one process per op, since edited ops of one process might overlap."""
     ops.sort(key=lambda op: op.invoked)
     return History.of(
         changed(op, index=number, process=ProcessId(number)) for number, op in enumerate(ops)

@@ -1,4 +1,7 @@
-"""Both searches agree with the definition for every model, and so do their explanations."""
+"""The Python search and the compiled search agree with a brute-force check, for every model.
+
+The operations that they give as evidence must be non-linearizable by brute force, too.
+"""
 
 from __future__ import annotations
 
@@ -65,9 +68,9 @@ def require(history: History, model: Model[Any], found: Answer[Stuck], expected:
 
 
 def require_minimal(history: History, model: Model[Any], part: tuple[Op, ...]) -> None:
-    """Require that ``part`` is invalid, and that no operation can be dropped from it.
+    """Require that ``part`` is not linearizable, but is once any one operation is removed.
 
-    Operations that cannot be judged without the dropped one are dropped, too.
+    Each trial removal also removes the operations that depend on the removed one.
     """
     assert not is_linearizable(part, model), print_history(history)
     needed = dependencies(part, model)

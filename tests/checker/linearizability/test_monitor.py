@@ -22,9 +22,10 @@ from tests.checker.random_histories import Shape, correct_history
 
 
 def events_of(history: History) -> list[tuple[Nanos, bool, Op]]:
-    """Return calls and outcomes as they happen; a process's outcome comes before its next call.
+    """Return all invocations and completions in time order, as (time, is a completion, op).
 
-    Clients give up indeterminate operations at the end.
+    A process's completion comes before its next invocation. Operations that never complete get a
+    completion at the time of the last invocation.
     """
     end = max((op.invoked for op in history.ops), default=Nanos(0))
     events = [(op.invoked, op.index, False, op) for op in history.ops]
@@ -36,7 +37,10 @@ def events_of(history: History) -> list[tuple[Nanos, bool, Op]]:
 
 
 def feed(monitor: LinearizabilityMonitor[Any], history: History) -> tuple[bool, int]:
-    """Show the whole history; return whether it was reported, and the most operations kept."""
+    """Pass all events of ``history`` to ``monitor``.
+
+    Return whether the monitor reported a violation, and the most operations it held at one time.
+    """
     most, found = 0, []
     for at, is_outcome, op in events_of(history):
         if is_outcome:

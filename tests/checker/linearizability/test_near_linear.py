@@ -1,6 +1,7 @@
-"""The near-linear algorithms agree with the definition wherever they give an answer.
+"""The near-linear algorithms agree with a brute-force check wherever they give an answer.
 
-Each type gets ten small histories for each of ``--histories``, since they are judged in batches.
+Each data type (queue, set ...) gets ten times as many small histories as the option ``--histories``
+says. That is affordable because they are judged in batches.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ SHAPES: Final = (
     Shape(ops=8, values=3, spread=2, unknown=0.05),
 )
 MODEL_OF: Final = {"growing set": "set", "sums": "counter"}
-"""The model's name, for subjects with another name."""
+"""The model's name for each entry of ``SUBJECTS`` that is not named after its model."""
 INITIAL: Final = {"semaphore": 2}
 
 
@@ -83,7 +84,10 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
 
 
 def _answers(batch: Sequence[History], name: str) -> list[Answer[Clash]]:
-    """Judge all histories in one pass, as keys of one system; rows count within each history."""
+    """Judge all histories in one pass, by giving each its own key in one combined history.
+
+    Each answer refers to operations by their index in their own history.
+    """
     ops = [
         replace(op, call=replace(op.call, key=f"h{number}"))
         for number, history in enumerate(batch)

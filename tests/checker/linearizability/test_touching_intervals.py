@@ -1,4 +1,4 @@
-"""Processes whose next call comes at the very instant of their last answer still have an order."""
+"""A process's operations stay ordered even if one begins at the instant the previous one ends."""
 
 from __future__ import annotations
 
@@ -25,9 +25,11 @@ CALLED_AT_ONCE = """
     2: read x -> 2    [20, 25]
     2: read x -> 1    [26, 30]
 """
-"""Valid, but only if process 1's write of 1 comes before process 0's, with the write of 2 between
-them. Both writes of 1 look alike and end at one instant, so a search may believe that they can be
-swapped."""
+"""A valid history in which the order of two equal writes matters.
+
+Process 1's write of 1 must come first, then its write of 2, then process 0's write of 1. Both
+writes of 1 end at one instant, so a search may wrongly believe that they can be swapped.
+"""
 
 
 def test_like_writes_are_not_swapped_where_one_is_followed_at_the_instant_it_ends() -> None:
@@ -38,7 +40,7 @@ def test_like_writes_are_not_swapped_where_one_is_followed_at_the_instant_it_end
 
 
 def touching_history(rng: random.Random) -> History:
-    """Make writers that never pause, with few instants and two values, and one reader."""
+    """Make a history with many equal timestamps: back-to-back writes of 1 or 2, and one reader."""
     planned: list[tuple[int, int, int, Call, Outcome]] = []
     for process in range(rng.randrange(2, 4)):
         now = 0

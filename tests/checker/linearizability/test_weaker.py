@@ -44,7 +44,10 @@ def holds(history: History, condition: Condition) -> bool:
 
 
 def is_sequential(ops: Sequence[Op], model: Model[Any]) -> bool:
-    """Try every order of every choice of indeterminate operations, as the definition says."""
+    """Return whether ``ops`` are sequentially consistent, by brute force.
+
+    Every order is tried, with every subset of the indeterminate operations.
+    """
     ops = tuple(op for op in ops if not isinstance(op.outcome, Failed))
     answered = frozenset(op.index for op in ops if isinstance(op.outcome, Ok))
     for size in range(len(answered), len(ops) + 1):
@@ -87,7 +90,10 @@ def test_sequential_consistency_is_that_of_the_definition(histories: int) -> Non
 
 
 def require_evidence(history: History, evidence: Sequence[int]) -> None:
-    """Require non-sequential evidence in which each op is needed or wrote a value that was seen."""
+    """Require that the ops in ``evidence`` are a minimal violation of sequential consistency.
+
+    Removing any one of them must end the violation, unless it wrote a value that another one saw.
+    """
     shown = [history.op(index) for index in evidence]
     assert not is_sequential(shown, MODEL), print_history(history)
     for op in shown:
@@ -222,7 +228,7 @@ def test_two_keys_may_be_bad_together_only() -> None:
     anomaly = verdict.anomalies[0]
     assert anomaly.kind == "not sequentially consistent"
     assert anomaly.explanation.startswith("no order of the 4 operations shown explains all answers")
-    assert anomaly.details[0].endswith("comes next, but the state is 1")
+    assert anomaly.details[0].endswith("is next in its process, but the state is 1")
 
 
 def test_what_sequential_consistency_does_not_forbid_is_no_evidence() -> None:

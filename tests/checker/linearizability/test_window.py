@@ -1,4 +1,4 @@
-"""The windowed search on large histories: verdicts, budgets, wide windows, and what it keeps."""
+"""The compiled search on large histories: verdicts, budgets, high concurrency and memory use."""
 
 from __future__ import annotations
 
@@ -204,7 +204,10 @@ def wide_and_bad(rng: random.Random) -> History:
 
 @pytest.fixture
 def _narrow(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep few configurations, so that even small histories need proofs from one interval."""
+    """Make the search keep so few configurations that it gets stuck even on small histories.
+
+    It then has to prove a violation from a short stretch of the history, as it does for large ones.
+    """
     monkeypatch.setattr(engine, "_FIRST_WIDTH", 1)
     monkeypatch.setattr(engine, "_WIDER", 2)
 

@@ -1,4 +1,4 @@
-"""Each model allows some scripts and forbids others; and users can write their own models."""
+"""Each model allows some sequences of operations and forbids others; users can add models."""
 
 from __future__ import annotations
 

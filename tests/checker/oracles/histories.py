@@ -1,4 +1,4 @@
-"""Random histories of any model: what clients of a correct object see, and of one that errs."""
+"""Make random histories for any model, either all correct or with some wrong answers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.checker.random_histories import Shape, _attempts, _history
 def random_history(
     rng: random.Random, shape: Shape, vocabulary: Vocabulary, model: Model[Any], errs: float
 ) -> History:
-    """Make operations that take effect at one instant each, in the order of the model.
+    """Make a history in which each op takes effect at one instant, and ``model`` gives its answer.
 
     Each answer is replaced by a random one with probability ``errs``. If that is 0, the history is
     linearizable by construction.

@@ -37,7 +37,7 @@ Draw = Callable[[random.Random], Call]
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """The parts of which random histories of one model are made.
+    """The calls and answers that random histories of one model may contain.
 
     Attributes:
         initial: The argument of the model's factory.

@@ -1,7 +1,8 @@
 """Raft's invariants as the papers state them, checked in the slowest and plainest way.
 
-Every pair of facts is compared, and logs are tuples. A node in a trace must boot with a prefix of a
-log that it once had.
+All elections, commits, logs and so on are collected from the traces (``Facts``), and compared pair
+by pair. Logs are plain tuples. The checks assume that a node boots with a prefix of a log that it
+once had.
 """
 
 from __future__ import annotations
@@ -60,7 +61,10 @@ class _Node:
 
 
 def facts_of(traces: Mapping[str, Sequence[NodeEvent]], known: Mapping[int, Log]) -> Facts:
-    """Collect the facts; ``known`` maps a digest to the log that a snapshot stands for."""
+    """Collect every log, election, commit, answer and so on that occurs in ``traces``.
+
+    ``known`` maps the log digest of each installed snapshot to the log that the snapshot replaces.
+    """
     facts = Facts()
     for name, events in traces.items():
         node = _Node()
@@ -175,7 +179,7 @@ def _begins(log: Log, beginning: Log) -> bool:
 def violated(
     traces: Mapping[str, Sequence[NodeEvent]], known: Mapping[int, Log] = MappingProxyType({})
 ) -> set[str]:
-    """Return the kinds of anomalies that occur, of those that are defined here."""
+    """Return the names of the invariants that ``traces`` violate, by this module's definitions."""
     return set(_violated(facts_of(traces, known)))
 
 

@@ -21,11 +21,11 @@ E = TypeVar("E", bound=TraceEvent)
 
 Traces: TypeAlias = Mapping[str, Sequence[NodeEvent]]
 Told: TypeAlias = NodeEvent | tuple[NodeEvent, ...]
-"""The false events that a trace holds instead of a true one."""
+"""The event or events that replace a real event when a trace is falsified."""
 
 
 class NoSuchEvent(LookupError):
-    """A lie needs another event of the run, which is not there."""
+    """A falsification (``Lie``) cannot be applied, because the run lacks an event that it needs."""
 
 
 class Run:
@@ -40,7 +40,7 @@ class Run:
                 self._by_type.setdefault(type(event), []).append((moment, event))
 
     def all(self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
-        """Return all events of one type, node by node, and where they are."""
+        """Return all events of one type, node by node, as (position in the trace, event)."""
         return self._by_type.get(kind, ())
 
 
@@ -53,7 +53,7 @@ class Moment:
     place: int
 
     def last(self, kind: type[E]) -> E:
-        """Return the latest earlier event of that type, perhaps from before a restart.
+        """Return the node's last ``kind`` event before this moment, even from before a restart.
 
         Raises:
             NoSuchEvent: There is none.
@@ -69,14 +69,14 @@ class Moment:
         return _first(kind, self._rest_of_life())
 
     def all(self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
-        """Return all events of that type, of all nodes, and where they are."""
+        """Return all events of one type, of all nodes, as (position in the trace, event)."""
         return self.run.all(kind)
 
     def entry(self, index: int) -> Appended:
-        """Return how the node appended the entry that its log has at ``index``.
+        """Return the node's last ``Appended`` event for ``index`` before this moment.
 
         Raises:
-            NoSuchEvent: It has none, or took it from a snapshot.
+            NoSuchEvent: The node has no such entry, or got it in a snapshot.
         """
         for event in reversed(self.run.traces[self.node][: self.place]):
             if isinstance(event, Appended) and event.index == index:
@@ -85,7 +85,7 @@ class Moment:
 
     @property
     def leads(self) -> bool:
-        """Return whether the node is the leader when the event comes."""
+        """Return whether ``self.node`` is the leader at this point of its trace."""
         for event in reversed(self.run.traces[self.node][: self.place]):
             if isinstance(event, Booted | RoleChanged):
                 return isinstance(event, RoleChanged) and event.role == "leader"
@@ -93,7 +93,7 @@ class Moment:
 
     @property
     def voters(self) -> tuple[str, ...]:
-        """Return the voters that the node counts when the event comes."""
+        """Return the voting members, as ``self.node`` knows them at this point of its trace."""
         for event in reversed(self.run.traces[self.node][: self.place]):
             if isinstance(event, MembershipChanged):
                 return event.voters
@@ -129,7 +129,8 @@ class Lie(Generic[E]):
     """One way to falsify an event of type ``event``.
 
     Attributes:
-        rule: The invariant that must be found violated, or the reason why none can be.
+        rule: The invariant that the checker must report as violated. For a falsification that no
+            invariant can detect, a text that says why.
         tell: Returns what the trace says instead of the event.
         fits: Returns something true if the event can be falsified in this way.
     """
@@ -150,7 +151,7 @@ class Falsified:
 
 
 def falsify(lie: Lie[Any], run: Run, rng: random.Random) -> Falsified | None:
-    """Apply ``lie`` to a random event of ``run`` that it fits; return ``None`` if none fits."""
+    """Falsify a random event of ``run`` as ``lie`` describes; ``None`` if no event suits."""
     moments = run.all(lie.event)
     for moment, event in rng.sample(moments, len(moments)):
         try:

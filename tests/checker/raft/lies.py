@@ -1,4 +1,4 @@
-"""Lies that a trace can tell about one event, and the invariant that each of them violates."""
+"""Ways to falsify one event of a trace (*lies*), each with the invariant that it violates."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ from tests.checker.raft.falsify import Lie, Moment, Told
 
 
 def omitted(event: NodeEvent, here: Moment) -> Told:
-    """Leave the event out."""
+    """Falsify the trace by deleting ``event``."""
     del event, here
     return ()
 
 
 def restarts(event: Booted, here: Moment) -> bool:
-    """Return whether the node restarts with the term and log that its last write made durable."""
+    """Return whether the node boots with the term and the non-empty log that it last synced."""
     done = here.last(Persisted)
     return event.last_index > 0 and (event.term, event.last_index) == (done.term, done.last_index)
 
@@ -61,13 +61,13 @@ def was_needed(vote: VoteTold, here: Moment) -> bool:
 
 
 def commits_what_it_found(event: RoleChanged, here: Moment) -> Told:
-    """Let a new leader commit its log as it was before it added anything."""
+    """Add a false event after an election: the new leader commits the entries that it inherited."""
     found = here.last(Persisted)
     return event, Committed(event.at, found.last_index, found.last_term, event.term)
 
 
 def rivals(event: Answered, here: Moment) -> list[str]:
-    """Return the other clients that got an answer to a write with the same sequence number."""
+    """Return the other clients that got an answer to a write with ``event``'s sequence number."""
     return [
         other.client
         for _, other in here.all(Answered)
@@ -76,14 +76,14 @@ def rivals(event: Answered, here: Moment) -> list[str]:
 
 
 def is_shared(event: SnapshotTaken, here: Moment) -> bool:
-    """Return whether another snapshot of the same log was taken or installed."""
+    """Return whether another snapshot in the run covers the same entries as ``event``."""
     digests = [other.log_digest for _, other in here.all(SnapshotTaken)]
     digests += [other.log_digest for _, other in here.all(SnapshotInstalled)]
     return digests.count(event.log_digest) > 1
 
 
 def holders(event: Appended, here: Moment) -> set[str]:
-    """Return the nodes that ever had this entry."""
+    """Return the nodes that ever appended an entry with the index and term of ``event``."""
     return {
         there.node
         for there, other in here.all(Appended)

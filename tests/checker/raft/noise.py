@@ -20,7 +20,10 @@ CHECKED = (
     "acknowledged entries are kept",
     "a snapshot equals the replayed log",
 )
-"""The kinds that ``definitions`` defines; a node's own terms and disk are always right here."""
+"""The invariants that the module ``definitions`` checks.
+
+Invariants about one node's own term and disk are left out: these random traces never break them.
+"""
 
 ACTIONS = (
     *("lead", "append", "append", "copy", "copy", "truncate", "persist", "persist"),
@@ -29,7 +32,7 @@ ACTIONS = (
 
 
 def noisy_cluster(rng: random.Random) -> tuple[Script, ...]:
-    """Make one to four nodes. Their rate of misbehavior is drawn, too, from never to often."""
+    """Make random traces of one to four nodes, which misbehave at a random rate (maybe 0)."""
     nodes = cluster(rng.randint(1, 4))
     wild = rng.choice((0.0, 0.03, 0.1, 0.4))
     for _ in range(rng.randint(3, 40 * len(nodes))):
@@ -78,7 +81,7 @@ def _act(rng: random.Random, node: Script, nodes: tuple[Script, ...], wild: floa
 
 
 def _leads(node: Script) -> bool:
-    """Return whether the node leads by its own latest change of role or boot."""
+    """Return whether the node is the leader, according to its own trace so far."""
     for event in reversed(node.events):
         tag = event.__struct_config__.tag
         if tag in {"booted", "term_adopted"}:

@@ -54,14 +54,14 @@ class Script:
         self.durable: tuple[int, str | None, Log] = (0, None, ())
         self.snapshot: tuple[int, int] = (0, 0)  # index, image
         self.known: dict[int, Log] = {}
-        """The logs that installed snapshots stand for, by digest."""
+        """Maps the log digest of each installed snapshot to the log that the snapshot replaces."""
 
     def now(self) -> int:
         self.at += 10
         return self.at
 
     def boot(self, commit: int = 0) -> None:
-        """Start with what is certainly on disk."""
+        """Start the node with its synced term, vote and log, and the commit index ``commit``."""
         self.boot_with(*self.durable, commit=commit)
 
     def boot_with(self, term: int, vote: str | None, log: Log, commit: int = 0) -> None:
@@ -109,7 +109,10 @@ class Script:
         )
 
     def take_snapshot(self, index: int | None = None, image: int | None = None) -> None:
-        """Take a snapshot of all that is applied, unless the test says otherwise."""
+        """Take a snapshot up to ``index``, by default the last applied entry.
+
+        ``image`` is the digest of the snapshot's state; by default it is derived from the log.
+        """
         index = self.applied if index is None else index
         part = self.log[:index]
         image = chain(part) + 1 if image is None else image

@@ -1,4 +1,4 @@
-"""The abstract states that a run visits: in small examples, with renamed nodes, in a whole run."""
+"""Test which abstract states a run is found to visit, in hand-made traces and in a whole run."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def three(*of_n0: NodeEvent, n1: tuple[NodeEvent, ...] = ()) -> Traces:
 
 
 def new(traces: Traces, other: Traces, events: list[Event] | None = None) -> int:
-    """Count the states of ``other`` that ``traces`` does not visit."""
+    """Count the abstract states that occur in the run ``other`` but not in the run ``traces``."""
     return len(visited(other, events or []) - visited(traces, []))
 
 

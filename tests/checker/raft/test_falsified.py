@@ -26,7 +26,7 @@ GOOD: Final = Campaign(
 )
 SEEDS: Final = (0, 2, 6, 7)
 PLACES: Final = 2
-"""The number of runs in which each lie is told."""
+"""The number of runs on which each way to falsify a trace event (``Lie``) is tried."""
 PAGE: Final = Path(__file__).parents[3] / "docs" / "protocol.md"
 TABLE: Final = "| lie | why no invariant sees it |\n|---|---|\n"
 
@@ -37,7 +37,11 @@ def runs() -> tuple[Run, ...]:
 
 
 def told(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
-    """Apply the lie named ``says`` to the first runs that have an event that it fits."""
+    """Return up to ``PLACES`` of ``runs``, each with one event falsified.
+
+    ``says`` names the falsification: a key of ``LIES`` or ``UNSEEN``. Runs without a suitable event
+    are skipped.
+    """
     lie = {**LIES, **UNSEEN}[says]
     falsified = (falsify(lie, run, random.Random(says)) for run in runs)
     places = list(islice((run for run in falsified if run is not None), PLACES))

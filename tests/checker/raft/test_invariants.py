@@ -183,7 +183,7 @@ def test_one_position_with_two_entries_is_found() -> None:
     n2.append(1, 72)
     assert n2.at < n0.at
     anomaly = found(judge(n0, n1, n2), "log matching")
-    assert anomaly.explanation == ("n2 and n0 had different entries 4 of term 1")
+    assert anomaly.explanation == ("n2 and n0 had different entries of term 1 at index 4")
     assert len(anomaly.details) == 2
     for line, node in zip(anomaly.details, (n2, n0), strict=True):
         assert "appended entry 4 of term 1, digest " in line
@@ -209,7 +209,7 @@ def test_one_node_that_contradicts_its_own_past_is_found() -> None:
     n0.boot()
     n0.append(1, 72)
     anomaly = found(judge(n0, n1, n2), "log matching")
-    assert anomaly.explanation.startswith("n0 at two times had different entries 4 ")
+    assert anomaly.explanation.startswith("n0, at two different times, had different entries ")
 
 
 def test_different_uncommitted_tails_of_different_terms_are_legal() -> None:
@@ -261,7 +261,7 @@ def test_different_entries_applied_at_one_index_are_found() -> None:
         node.commit_to(1)
         node.apply()
     anomaly = found(judge(n0, n1, n2), "state-machine safety")
-    assert "n0 and n2 applied different entries 1" in anomaly.explanation
+    assert "n0 and n2 applied different entries at index 1" in anomaly.explanation
 
 
 def test_a_skipped_apply_is_found() -> None:
@@ -430,7 +430,7 @@ def test_two_committed_branches_are_found() -> None:
     settle(n1, n2)
     n0.commit_to(4)
     anomaly = found(judge(n0, n1, n2), "one committed log")
-    assert "differ from entry 4 on" in anomaly.explanation
+    assert "diverge at entry 4" in anomaly.explanation
     assert "n0" in anomaly.explanation
 
 
@@ -506,9 +506,8 @@ def test_an_answer_before_the_commit_is_found() -> None:
     verdict = judge(n0, n1, n2)
     assert kinds(verdict) == {"acknowledged entries are kept"}
     assert found(verdict, "acknowledged entries are kept").explanation == (
-        "n0 acknowledged entry 4 of term 1 to client c9, although it did not know that it was"
-        " committed"
-        " (its commit point was index 3)"
+        "n0 acknowledged entry 4 of term 1 to client c9, although it did not know that the entry"
+        " was committed (its commit point was index 3)"
     )
 
 
@@ -555,10 +554,7 @@ def test_of_two_entries_at_one_place_the_one_that_the_leader_did_not_write_is_bl
     n1.append(1, 5)
     n0.append(1)
     anomaly = found(judge(n0, n1, n2), "entries come from leaders")
-    assert (
-        anomaly.explanation
-        == "n1 stored an entry 4 of term 1 that differs from the one that leader n0 wrote"
-    )
+    assert anomaly.explanation == "n1 stored entry 4 of term 1, but not as leader n0 wrote it"
     assert anomaly.nodes == ("n1",)
     assert anomaly.since == anomaly.at == n1.events[-1].at
 

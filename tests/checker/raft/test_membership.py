@@ -181,7 +181,7 @@ def test_two_nodes_that_read_one_entry_differently_are_found() -> None:
     n1.take_voters(3, "n0", "n1", "n3")
     anomaly = found(judge(n0, n1, n2, n3), "one membership change at a time")
     assert anomaly.explanation == (
-        "from entry 3 of term 1 on, n0 counts the voters n0, n1, n2, but n1 counts n0, n1, n3"
+        "from entry 3 of term 1 on, n0 says the voters are n0, n1, n2, but n1 says n0, n1, n3"
     )
 
 

@@ -109,7 +109,7 @@ def test_a_snapshot_of_a_log_that_nobody_had_is_found() -> None:
     n2.install(((1, 5), (1, 6)))
     anomaly = found(judge(n0, n1, n2), SNAPSHOT)
     assert anomaly.explanation == (
-        "n2 installed a snapshot at index 2 of term 1 of a log that no node ever had"
+        "n2 installed a snapshot at index 2 of term 1, but no node ever had the log that it covers"
     )
 
 

@@ -1,4 +1,7 @@
-"""Lies about one event that no invariant can see, and why.  ``docs/protocol.md`` lists them."""
+"""Ways to falsify one event of a trace that no invariant can detect, each with the reason.
+
+``docs/protocol.md`` lists them.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a leader commits an entry early, before a majority has it": Lie(
         Persisted,
-        "Traces do not order events across nodes. A majority had the entry in that term.",
+        "Traces do not order events across nodes. A majority got it later in the same term.",
         lambda e, _: (e, Committed(e.at, e.last_index, e.last_term, e.term)),
         lambda e, here: (
             here.leads
@@ -52,7 +55,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a follower commits an entry early, before the leader does": Lie(
         Persisted,
-        "Traces do not order events across nodes. The leader did commit the entry.",
+        "Traces do not order events across nodes. The leader committed the entry later.",
         lambda e, _: (e, Committed(e.at, e.last_index, e.last_term, None)),
         lambda e, here: (
             not here.leads
@@ -69,7 +72,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a node answers a client that never asked": Lie(
         Answered,
-        "Traces have no requests. The check of the clients' answers covers the client that asked.",
+        "Traces have no requests. What real clients were told is checked in their history.",
         lambda e, _: replace(e, client="nobody"),
     ),
     "a node answers a client without recording it": Lie(
@@ -116,12 +119,12 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a node records wrongly how a pull failed": Lie(
         PullFailed,
-        "A failed pull changes no log. Only diagnoses use the event.",
+        "A failed pull changes no log. The event only helps to explain stalls.",
         lambda e, here: replace(e, source=here.other(e.source), answered=not e.answered),
     ),
     "a node records wrongly who told it of a commit": Lie(
         Committed,
-        "The commit is checked, whoever told of it. Only diagnoses use the name.",
+        "The commit is checked, whoever told of it. The name only helps to explain failures.",
         lambda e, _: replace(e, learned_from="nobody"),
     ),
     "a node records the wrong reason for stopping": Lie(

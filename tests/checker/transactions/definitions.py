@@ -32,7 +32,10 @@ class Relations:
 
 
 def relations(history: History) -> Relations | None:
-    """Compute the relations; return ``None`` if the order of versions is not fully known."""
+    """Compute the ww, wr, rw, session and real-time relations between the transactions.
+
+    Return ``None`` unless every transaction is ok and the order of versions is fully known.
+    """
     ops = list(history.ops)
     if not all(isinstance(op.outcome, Ok) for op in ops):
         return None
@@ -61,7 +64,7 @@ def relations(history: History) -> Relations | None:
 
 
 def broken_levels(found: Relations) -> Mapping[str, bool]:
-    """Return for each level whether its formula is violated."""
+    """Return for each isolation level whether the relations have a cycle that the level forbids."""
     ww, wr, rw = found.ww, found.wr, found.rw
     levels = {
         "read-uncommitted": _cyclic(ww),
@@ -141,9 +144,10 @@ def _last(op: Op, key: str, places: Mapping[Scalar, int]) -> int | None:
 
 
 def _lengths(op: Op, key: str) -> list[tuple[int, bool]]:
-    """Return for each read of ``key`` how many elements of other transactions it saw.
+    """Return a pair (length, is_external) for each read of the list ``key`` in ``op``.
 
-    The second value says whether this transaction had not appended to the key yet.
+    The length counts only the elements that other transactions appended. A read is external if it
+    comes before the transaction's own first append to the key.
     """
     assert isinstance(op.call, Txn)
     assert isinstance(op.outcome, Ok)

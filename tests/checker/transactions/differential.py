@@ -59,9 +59,10 @@ def judged(history: History, *, lists: bool, models: Collection[str] = DEMANDS) 
 
 
 def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
-    """Count for each model how often it was kept and broken.
+    """Compare the checker with a brute-force search, on one random history per seed.
 
-    Raise AssertionError if the checker sees an anomaly that is not there, or misses one.
+    Return how often each consistency model held, and how often it was broken. Raise AssertionError
+    if the checker sees an anomaly that is not there, or misses one.
     """
     counts: Counter[str] = Counter()
     for seed in seeds:
@@ -77,10 +78,11 @@ def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
 
 
 def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
-    """Count how often a level was broken, and how often the checker saw it.
+    """Compare the checker with a brute-force search, on histories that write values repeatedly.
 
-    Values are written repeatedly, so a read does not tell which write it saw. Raise AssertionError
-    if the checker sees what is not there, or claims that nothing is wrong when something is.
+    In such a history a read does not tell which write it saw, so the checker may stay undecided.
+    Raise AssertionError if it gives a wrong answer. Return the counts "MODEL: kept", "MODEL:
+    broken" and "MODEL: seen" (by the checker) for each consistency model, and "undecided".
     """
     counts: Counter[str] = Counter()
     for seed in seeds:
@@ -106,7 +108,7 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
 
 
 def _truth(history: History, *, lists: bool) -> dict[str, bool]:
-    """Return which models hold by brute force, stronger ones first."""
+    """Decide by brute force which consistency models the history satisfies, strongest first."""
     truth: dict[str, bool] = {}
     for model, decide in _DEFINITIONS.items():
         if any(holds and model in implied_by(stronger) for stronger, holds in truth.items()):
@@ -117,7 +119,10 @@ def _truth(history: History, *, lists: bool) -> dict[str, bool]:
 
 
 def against_definitions(seeds: range) -> Counter[str]:
-    """Count how often each level was broken, while the checker must agree on all of them."""
+    """Compare the checker with the formal definitions of the isolation levels, on random histories.
+
+    Return how often each level was broken. Raise AssertionError if the checker disagrees.
+    """
     counts: Counter[str] = Counter()
     for seed in seeds:
         history = small_history(random.Random(seed), lists=True, read_back=True, unknown=0.0)

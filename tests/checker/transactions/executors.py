@@ -44,7 +44,7 @@ class Shape:
 
 @dataclass(slots=True)
 class Attempt:
-    """A transaction under way. Its instants are those of its begin, its steps and its commit."""
+    """A running transaction; ``instants`` has the times of its begin, each step and its commit."""
 
     process: int
     micro: tuple[Micro, ...]
@@ -59,7 +59,10 @@ class Attempt:
 
 
 class Database:
-    """A serial database: everything happens at the commit. Subclasses have weaker isolation."""
+    """A serial database: a transaction makes all its reads and writes at once, when it commits.
+
+    Subclasses have weaker isolation.
+    """
 
     def __init__(self, rng: random.Random, lists: bool) -> None:
         self.rng = rng
@@ -185,9 +188,9 @@ class Stale(Database):
 def run(
     database: Callable[[random.Random, bool], Database], rng: random.Random, shape: Shape
 ) -> History:
-    """Make the history that clients of such a database see.
+    """Run random transactions against ``database``, and return the history that its clients see.
 
-    ``read_back`` adds a last transaction that reads all keys.
+    If ``shape.read_back`` is true, a last transaction reads all keys.
     """
     attempts = _attempts(rng, shape)
     system = database(rng, shape.lists)

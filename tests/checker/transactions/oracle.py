@@ -30,9 +30,10 @@ _NOBODY = -1
 
 
 def is_serializable(history: History, *, sessions: bool = False, strict: bool = False) -> bool:
-    """Return whether the answered transactions, with some unknown ones, have a serial order.
+    """Return whether a serial order of the transactions explains all answers.
 
-    ``sessions`` demands that the order respects each process, ``strict`` also real time.
+    The order has every ok transaction, and any subset of the indeterminate ones. If ``sessions`` is
+    true, it must respect the order of each process; if ``strict`` is true, also real time.
     """
     return any(
         _serial(chosen, frozenset(), {}, (sessions or strict, strict), set())
@@ -41,10 +42,11 @@ def is_serializable(history: History, *, sessions: bool = False, strict: bool = 
 
 
 def is_snapshot_isolated(history: History, *, sessions: bool = False, strict: bool = False) -> bool:
-    """Return whether some snapshots and commits explain the history; the first committer wins.
+    """Return whether some choice of snapshot times and commit times explains the history.
 
-    ``sessions`` demands that a transaction sees the earlier ones of its process, ``strict`` that it
-    sees all that had ended before it began.
+    If concurrent transactions write the same key, the first committer wins. If ``sessions`` is
+    true, a transaction must see the earlier ones of its process; if ``strict`` is true, all that
+    had ended before it began.
     """
     order = sessions or strict, strict
     return any(
@@ -57,8 +59,9 @@ def is_causal(history: History) -> bool | None:
     """Return whether no transaction read a value that it knew to be overwritten.
 
     A transaction knows of the earlier ones of its process and of those that it read from, and of
-    all that they knew of (Bouajjani et al. 2017). For registers only. Return None if a read may be
-    wrong by itself: this model does not cover such reads.
+    all that they knew of (Bouajjani et al. 2017). This works for registers only. Return None if a
+    read may be wrong in any order of the transactions, such as a read of an aborted write: this
+    model does not cover such reads.
     """
     ops = [op for op in history.ops if not isinstance(op.outcome, Failed)]
     left = {op.index: _installed(op, {}) for op in ops}
@@ -100,7 +103,7 @@ def _misses_nothing(ops: list[Op], reads: Sequence[tuple[int, str, int]]) -> boo
 def is_read_committed(history: History, *, sessions: bool = False) -> bool:
     """Return whether some order of commits lets each read see what was committed before.
 
-    A read may also see earlier writes of its own transaction; as in Elle, it need not.
+    As in Elle, a read may either see or miss the earlier writes of its own transaction.
     """
 
     def may_know(op: Op, past: _Past) -> Iterator[frozenset[int]]:
@@ -119,8 +122,9 @@ def is_read_committed(history: History, *, sessions: bool = False) -> bool:
 def is_visible(history: History, *, transitively: bool, sessions: bool = False) -> bool:
     """Return whether writes can be ordered so that no transaction missed a write that it knew of.
 
-    A transaction knows of those that it read from, with ``transitively`` of all that they knew of,
-    and with ``sessions`` of the earlier ones of its process (Biswas & Enea 2019).
+    A transaction knows of the transactions that it read from (Biswas & Enea 2019). If ``sessions``
+    is true, it also knows of the earlier ones of its process. If ``transitively`` is true, it also
+    knows of every transaction that any of these knew of.
     """
 
     def may_know(op: Op, past: _Past) -> Iterator[frozenset[int]]:
@@ -139,7 +143,12 @@ def is_visible(history: History, *, transitively: bool, sessions: bool = False) 
 
 
 class _Past(NamedTuple):
-    """The committed state: the versions of each key, and the transactions that each one knew of."""
+    """The state after some transactions have committed.
+
+    Attributes:
+        versions: The versions of each key, oldest first, as (writer's index, value) pairs.
+        known: Maps each committed transaction to the transactions whose writes it had to see.
+    """
 
     versions: Versions
     known: Mapping[int, frozenset[int]]
@@ -151,9 +160,10 @@ def _commits(
     may_know: Callable[[Op, _Past], Iterable[frozenset[int]]],
     sessions: bool,
 ) -> bool:
-    """Return whether the transactions that are ``left`` can commit in some order.
+    """Return whether the transactions in ``left`` can commit in some order after ``past``.
 
-    ``may_know`` yields the writers that a transaction knows of, once per explanation of its reads.
+    ``may_know`` yields one set for each way to match a transaction's reads with committed writes:
+    the transactions whose writes it must then see. It yields nothing if the reads are impossible.
     """
     for op in left:
         if any(_precedes(other, op, sessions, False) for other in left):
@@ -191,7 +201,7 @@ def _sees_own_writes(history: History) -> bool:
 
 
 def _reads(op: Op) -> Iterator[tuple[str, Value, tuple[Scalar, ...]]]:
-    """Yield each answered read as its key, its answer, and the earlier own writes of that key."""
+    """Yield (key, answer, values that ``op`` wrote to the key before) for each answered read."""
     assert isinstance(op.call, Txn)
     answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
     own: dict[str, tuple[Scalar, ...]] = {}
@@ -206,12 +216,12 @@ def _reads(op: Op) -> Iterator[tuple[str, Value, tuple[Scalar, ...]]]:
 
 
 def _seen_outside(op: Op) -> Iterator[tuple[str, Value]]:
-    """Yield what the transaction read of each key before it wrote it."""
+    """Yield (key, answer) for each read that precedes the transaction's own writes to that key."""
     return ((key, answer) for key, answer, own in _reads(op) if not own)
 
 
 def _explains_itself(order: Iterable[Op]) -> bool:
-    """Return whether each transaction is consistent by itself, starting from what it read first."""
+    """Return whether each transaction's reads agree with its own earlier reads and writes."""
     for op in order:
         before: dict[str, Value] = {}
         for key, seen in _seen_outside(op):
@@ -267,9 +277,10 @@ def _snapshots(
     order: tuple[bool, bool],
     dead: set[object],
 ) -> bool:
-    """Search for a schedule of the remaining transactions.
+    """Search for an order in which the remaining transactions can take snapshots and commit.
 
-    ``running`` maps those that have begun to whether they have a conflicting write by now.
+    ``running`` has an entry for each transaction that has its snapshot but has not committed. The
+    entry is true if a write to one of the keys that it writes was committed since that snapshot.
     """
     if len(done) == len(ops):
         return True
@@ -306,7 +317,7 @@ def _written(op: Op) -> frozenset[str]:
 
 
 def _executed(op: Op, state: dict[str, Value]) -> dict[str, Value] | None:
-    """Return the state after the transaction, or ``None`` if it cannot give its answers."""
+    """Execute ``op`` on ``state``; return the new state, or None if a recorded read differs."""
     assert isinstance(op.call, Txn)
     answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
     after = dict(state)
@@ -326,7 +337,7 @@ def _executed(op: Op, state: dict[str, Value]) -> dict[str, Value] | None:
 
 
 def _installed(op: Op, state: dict[str, Value]) -> dict[str, Value]:
-    """Return the state after the transaction's writes, whatever it read."""
+    """Apply the writes of ``op`` to ``state``, ignoring its reads; return the new state."""
     assert isinstance(op.call, Txn)
     after = dict(state)
     for micro in op.call.micro:

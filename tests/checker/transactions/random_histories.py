@@ -32,7 +32,10 @@ DATABASES = (
 def small_history(
     rng: random.Random, *, lists: bool, read_back: bool, unknown: float = 0.1
 ) -> History:
-    """Make up to six transactions of some database; sometimes an answer is replaced."""
+    """Make a history of up to six transactions, run on a randomly chosen one of ``DATABASES``.
+
+    In about 40% of the histories, the answer to one read is then replaced by a random one.
+    """
     shape = Shape(
         txns=rng.randint(2, 6 - read_back),
         processes=rng.randint(1, 4),
@@ -80,7 +83,7 @@ def _renamed(op: Op, renamed: Callable[[Value], Value]) -> Op:
 
 
 def _altered(history: History, rng: random.Random) -> History:
-    """Replace one answer by something that was at least written to that key."""
+    """Give one random read a random answer, made of values that were written to its key."""
     reads = [
         (op, place)
         for op in history.ops

@@ -1,4 +1,4 @@
-"""Compiled and plain kernels agree, and small histories need no compiler."""
+"""Compiled and plain Python kernels agree, and small histories are judged without numba."""
 
 from __future__ import annotations
 

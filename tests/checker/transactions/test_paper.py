@@ -1,4 +1,7 @@
-"""Anomalies of real databases from Elle's paper (Kingsbury & Alvaro 2020, section 7)."""
+"""The checker names the anomalies that Elle found in real databases.
+
+The examples come from Elle's paper (Kingsbury & Alvaro 2020, section 7).
+"""
 
 from __future__ import annotations
 

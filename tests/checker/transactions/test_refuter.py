@@ -1,4 +1,7 @@
-"""Parts of a history are refuted as the whole checker would refute them."""
+"""Tests of ``TransactionRefuter``, which proves that a part of a history has no valid order.
+
+It must agree with the full search for an order (``Orders``).
+"""
 
 from __future__ import annotations
 

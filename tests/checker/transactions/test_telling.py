@@ -1,4 +1,4 @@
-"""Proofs show as few transactions as possible, and each cycle only once."""
+"""The evidence for an anomaly shows as few transactions as possible, and each cycle only once."""
 
 from __future__ import annotations
 

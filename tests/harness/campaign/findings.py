@@ -1,4 +1,4 @@
-"""Small records and tasks for tests."""
+"""Test helpers that build a campaign's tasks, and the records of their results."""
 
 from __future__ import annotations
 

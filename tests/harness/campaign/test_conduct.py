@@ -38,7 +38,10 @@ seeds = "1..2"
 
 
 def result_of(item: Item) -> Record:
-    """Return a record for ``item``: live runs fail, and fail every other time when run again."""
+    """Return a made-up result for ``item``.
+
+    A simulated run passes, and a live run fails. A rerun fails only if its attempt number is odd.
+    """
     match item:
         case Run(task=task) if task.live:
             return failing(task.number, "kill")
@@ -56,7 +59,7 @@ def result_of(item: Item) -> Record:
 
 @dataclass(slots=True)
 class PretendingWorkers:
-    """Workers that only return records; ``before`` is called with each item first."""
+    """Fake workers that run nothing: for each item they call ``before``, then make up a result."""
 
     before: Callable[[Item], None] = lambda _: None
     count: int = 1

@@ -122,10 +122,16 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         (MATRIX + "[budget]\nseconds = 1e99", "5: budget.seconds: 1e+99 is more than"),
         (MATRIX + "[budget]\nreruns = 1000000000000", "5: budget.reruns: 1000000000000 is more"),
         (MATRIX.replace("0..3", f"0..1{99 * '0'}"), "3: matrix[1].seeds: '0..1000"),
-        (MATRIX.replace('"0..3"', "{ fresh = 9999999 }"), "3: matrix[1].seeds: 9999999 fresh"),
+        (
+            MATRIX.replace('"0..3"', "{ fresh = 9999999 }"),
+            "3: matrix[1].seeds: 'fresh' must be at most",
+        ),
         (MATRIX.replace("0..3", "3..0"), "3: matrix[1].seeds: '3..0' is an empty range"),
         (MATRIX.replace("0..3", "many"), "3: matrix[1].seeds: 'many' is neither a range of seeds"),
-        (MATRIX.replace('"0..3"', "{ fresh = 0 }"), "3: matrix[1].seeds: needs at least 1 fresh"),
+        (
+            MATRIX.replace('"0..3"', "{ fresh = 0 }"),
+            "3: matrix[1].seeds: 'fresh' must be at least 1",
+        ),
         (MATRIX.replace('"0..3"', "{ old = 0 }"), "3: matrix[1].seeds.old: unknown field"),
         (
             MATRIX.replace("0..3", "0..9999999"),

@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[3]
 TIMEOUT_S = 120
 
 _built_once = cache(typer.main.get_command)
-"""Typer would build all commands again for each call, which takes longer than most of them."""
+"""Caches Typer's tree of commands: building it takes longer than running most commands."""
 
 
 def hearsay(*arguments: str | Path, cwd: Path | None = None) -> subprocess.CompletedProcess[str]:

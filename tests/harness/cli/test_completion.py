@@ -51,7 +51,7 @@ OPEN_ENDED = {
     *("--rename", "--replay", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
     *("--text", "--then", "--until", "--who"),
 }
-"""The options whose text is not one of a fixed set of names."""
+"""The options whose argument is free text, not one of a fixed set of names."""
 
 
 def test_every_option_with_a_fixed_set_of_values_is_completed() -> None:

@@ -26,12 +26,12 @@ ENDINGS = {
     "typer.Exit(0)": 0,
     "typer.Exit(1)": 1,
 }
-"""Maps what a command raises to the exit code of the process."""
+"""The exit code that the process must have for each exception that a command may raise."""
 
 
 @pytest.fixture(scope="module")
 def ended(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[int, str]]:
-    """Return the exit code and the output for each exception, raised in a forked process."""
+    """Raise each exception of ``ENDINGS`` in a forked command; map it to (exit code, stderr)."""
     folder = tmp_path_factory.mktemp("ended")
     script = f"""
 import contextlib, io, json, os, sys, tempfile, typer
@@ -78,7 +78,7 @@ def test_an_error_of_ours_keeps_its_traceback_in_a_file(
     ended: dict[str, tuple[int, str]],
 ) -> None:
     _, said = ended["ValueError('two\\nlines')"]
-    line, _, file = said.strip().partition("; please report it with ")
+    line, _, file = said.strip().partition("; please report it, and attach the traceback: ")
     assert line == "hearsay: a bug in Hearsay, so there is no verdict: ValueError: two: lines"
     assert "in raise_it" in Path(file).read_text()
 

@@ -27,7 +27,7 @@ from tests.processes import python
         (("--repeat", "0"), "--repeat"),
         (("--workload", "poetry"), "--workload: 'poetry' is not one of register, "),
         (("--faults", "plague"), "--faults"),
-        (("--faults", ""), "--faults: the list is empty; name kinds of faults, or none"),
+        (("--faults", ""), "--faults: the list is empty; name kinds of faults, or say 'none'"),
         (("--faults", "none,kill"), "--faults: 'none' cannot be combined"),
         (("--at-once", "0"), "--at-once: 0"),
         (("--schedule", "nowhere.toml"), "--schedule: nowhere.toml: No such file"),

@@ -67,7 +67,7 @@ def test_a_screen_keeps_the_end_of_a_traceback() -> None:
     logged = ("Traceback (most recent call last):", *["  File ..."] * 8, "KeyError: 'k3'")
     verdicts = {"liveness": Invalid((anomaly("unexpected death", details=logged),))}
     lines = screen(verdicts)
-    assert "    ... 4 more lines, then" in lines
+    assert "    ... 4 lines left out ..." in lines
     assert lines[-2:] == ["    KeyError: 'k3'", "The whole proof: hearsay explain it"]
 
 
@@ -75,7 +75,7 @@ def test_faults_without_effect_are_named_and_the_others_counted() -> None:
     planned = Opened(faults=("kill n0", "cut n1", "pause n2"))
     assert list(fault_lines([planned], 1)) == [
         "  fault 0 (kill n0) never began",
-        "  ... and 2 more faults took no effect",
+        "  ... and 2 more faults had no effect",
     ]
 
 

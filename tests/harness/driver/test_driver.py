@@ -384,7 +384,7 @@ class Broken(Exception):
 
 
 class Breaks:
-    """A generator that raises when it is asked for a call, told of a completion, or created."""
+    """A generator that raises ``Broken`` at the one point that ``when`` names, such as "next"."""
 
     def __init__(self, when: str) -> None:
         self.when = when
@@ -448,7 +448,7 @@ def test_a_line_that_must_not_be_in_a_log_fails_the_run() -> None:
     verdict = check_liveness(run.events, {})
     assert isinstance(verdict, Invalid)
     (anomaly,) = (each for each in verdict.anomalies if each.kind == "log alarm")
-    assert anomaly.explanation == "n1 had logged by 1.000 s: panic: no"
+    assert anomaly.explanation == "n1 logged, at or before 1.000 s: panic: no"
     assert anomaly.nodes == ("n1",)
 
 

@@ -79,8 +79,8 @@ def test_nodes_that_pull_from_each_other_are_a_circle() -> None:
         C: follower(C, at(2, 5), B),
     }
     assert waits(NODES, statuses) == (
-        Wait(B, (C,), f"{BEHIND}; they pull in a circle: b <- c <- b"),
-        Wait(C, (B,), f"{BEHIND}; they pull in a circle: c <- b <- c"),
+        Wait(B, (C,), f"{BEHIND}; nodes pull in a circle: b <- c <- b"),
+        Wait(C, (B,), f"{BEHIND}; nodes pull in a circle: c <- b <- c"),
     )
 
 
@@ -107,8 +107,8 @@ def test_a_leader_that_cannot_commit_names_whose_positions_it_waits_for() -> Non
     }
     wait = waits(NODES, {A: leading, **others})[0]
     assert (wait.node, wait.awaits) == (A, (B, C))
-    assert "b has reported entry 9 of term 2 in term 1" in wait.reason
-    assert "c has reported entry 4 of term 1 in term 2" in wait.reason
+    assert "b has reported last entry 9 of term 2 while in term 1" in wait.reason
+    assert "c has reported last entry 4 of term 1 while in term 2" in wait.reason
 
 
 def test_without_a_leader_each_says_who_would_refuse_it_and_why() -> None:
@@ -132,7 +132,7 @@ def test_a_refusal_is_not_blamed_while_the_other_voters_are_a_majority() -> None
     statuses = {node: status(node, "pre_candidate", at(1, 4)) for node in (A, B)}
     of_a, *_ = waits(NODES, statuses | {C: status(C, "follower", at(0, 0), recovering=True)})
     assert of_a.awaits == (B,)
-    assert "its own vote plus b would be enough; c has lost its disk" in of_a.reason
+    assert "its own vote plus b would elect it; c has lost its disk" in of_a.reason
 
 
 def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None:
@@ -150,7 +150,7 @@ def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
     leading = status(A, "leader", at(2, 9), leader=A, membership=two)
     settled = {node: status(node, "follower", at(2, 9), leader=A) for node in (B, C)}
     assert waits(NODES, {A: leading, **settled}) == (
-        Wait(A, (C,), "it is a learner, which has to catch up"),
+        Wait(A, (C,), "c is a learner, which has to catch up"),
     )
     alone = status(A, "follower", at(2, 9), membership=Membership((B, C)))
     lost = status(B, "follower", at(0, 0), recovering=True)

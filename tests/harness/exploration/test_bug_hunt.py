@@ -1,4 +1,4 @@
-"""Bug hunts: a bug that is caught, correct nodes as control, and the resulting table."""
+"""Tests of hunts: a mutant is caught, correct nodes are not accused, and results form a table."""
 
 from __future__ import annotations
 

@@ -40,7 +40,7 @@ def states_of(plan: Plan) -> frozenset[int]:
 
 
 def chosen(explorer: Explorer, seeds: range, order: random.Random) -> dict[int, Plan]:
-    """Return the plans that are chosen if results arrive in random order."""
+    """Return the plan that ``explorer`` chooses for each seed, if runs finish in random order."""
 
     def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Plan]]:
         given = [(trial, trial.plan) for trial in trials]

@@ -1,4 +1,4 @@
-"""Runs drawn for a suspected bug have what the bug needs, and so reveal it."""
+"""A run that is aimed at a given bug gets the faults and settings that trigger this bug."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Every bug is hunted live, with the faults it needs, or has a reason why not.
+"""Each mutant has either a live hunt with suitable faults, or a stated reason for having none.
 
-The hunt itself is among the live campaigns.
+These tests check only how the hunts are set up; the live campaigns run them.
 """
 
 from __future__ import annotations

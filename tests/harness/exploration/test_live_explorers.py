@@ -1,4 +1,4 @@
-"""Explorers of live runs choose seeds; the learning explorer uses earlier runs' results."""
+"""Tests of how the seed of the next live run is chosen: in order, or guided by earlier runs."""
 
 from __future__ import annotations
 

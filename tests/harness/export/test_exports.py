@@ -1,4 +1,4 @@
-"""Files exported for other tools, read as those tools read them."""
+"""Tests of exports for other tools; each test parses a file the way its tool would."""
 
 from __future__ import annotations
 

@@ -35,7 +35,11 @@ def log(*terms: int) -> list[NodeEvent]:
 
 
 def pulling(*terms: int, then: tuple[NodeEvent, ...] = ()) -> Traced:
-    """Return a run in which n0 leads with the log (1, 2, 2), and n1 pulls from it."""
+    """Return the traces of a leader n0, whose entries have the terms 1, 2, 2, and a follower n1.
+
+    The entries of n1 have the terms ``terms``. It chooses n0 as its sync source, and its trace ends
+    with the events in ``then``.
+    """
     leader = [*log(1, 2, 2), RoleChanged(4, "leader", 2), Applied(5, 2, 2, 0, 0)]
     return Traced({"n0": leader, "n1": [*log(*terms), SourceChosen(6, "n0"), *then]})
 
@@ -136,7 +140,7 @@ STANDS = [RoleChanged(5, "candidate", 1), Voted(5, 1, "n0"), Voted(50, 2, "n0")]
         ([], [], "nobody stood for election", ((), 0, stalls.STAND)),
         ([ASKS], [], "only n0 stood", (("n1", "n2"), 0, stalls.STAND)),
         ([ASKS], [ASKS], "they are a majority", (("n0", "n1"), 5, stalls.MAJORITY)),
-        (STANDS, [], "in 2 terms; the best result was 1 of 3 votes", (("n0",), 5, "")),
+        (STANDS, [], "in 2 terms; no candidate got more than 1 of 3 votes", (("n0",), 5, "")),
         (STANDS, [VoteTold(6, 1, "n0")], "2 of 3 votes in term 1", (("n0",), 5, stalls.MAJORITY)),
     ],
     ids=["nobody", "one asks", "most ask", "too few votes", "enough votes"],

@@ -1,4 +1,4 @@
-"""Tests of what the traces of nodes prove about wrong answers."""
+"""Tests of the diagnosis, which uses the nodes' traces to find the cause of a wrong answer."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def test_without_a_client_log_nobody_is_accused() -> None:
 def test_a_lost_write_is_named_with_the_entry_that_took_its_place() -> None:
     assert diagnosis([applied(15, 1), applied(35, 2, term=2)]) == (
         "process 0's write of 2 was lost: n0 acknowledged it as entry 2 of term 1, but n1 applied "
-        "another entry 2, of term 2"
+        "another entry at that index, of term 2"
     )
 
 
@@ -174,13 +174,19 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
 @pytest.mark.parametrize(
     ("kind", "node", "detail", "held", "why"),
     [
-        ("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 40), "while it was cut off from n1"),
+        (
+            "isolate",
+            "n0",
+            "n0 <-x-> n1, n0 <-x-> n2",
+            (15, 40),
+            "while the link between n0 and n1 was cut",
+        ),
         ("isolate", "n2", "n0 <-x-> n2, n1 <-x-> n2", (15, 40), ""),
         ("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 25), ""),
         ("kill", "n1", "leader", (15, 40), "while n1 was not running"),
         ("kill", "n2", "leader", (15, 40), ""),
         ("slow", "n1", "leader", (15, 40), ""),
-        ("kill", "n0", "leader", (35, 38), "before its process was ended"),
+        ("kill", "n0", "leader", (35, 38), "before n0 was stopped"),
         ("kill", "n0", "leader", (55, 60), ""),
         ("pause", "n0", "leader", (35, 38), ""),
     ],
@@ -231,7 +237,7 @@ def test_writes_on_both_sides_of_a_partition_are_a_split_brain(
     )
     found = Diagnosis(replace(history, faults=(fault,)), {}, {}, {})
     said = found.of(replace(STALE, evidence=(0, 1, 3))).said
-    assert "cut off from n1" in said
+    assert "the link between n0 and n1 was cut" in said
     assert said.endswith("n0 accepted 1 write and n1 accepted 1: a split brain") == is_split
 
 

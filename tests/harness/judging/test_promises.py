@@ -12,7 +12,10 @@ from hearsay.system_under_test.names import MS
 
 
 def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> float:
-    """Return how many of the longest time-outs an election may take; infinity for no limit."""
+    """Return the time allowed for an election, as a multiple of the maximum election time-out.
+
+    Return infinity if there is no limit.
+    """
     world = WorldOptions(
         nodes=nodes,
         node={

@@ -52,7 +52,7 @@ TRACES: dict[str, list[NodeEvent]] = {
 @pytest.mark.parametrize(
     ("held", "told"),
     [
-        (fault("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2"), "n0 was cut off from n1 and n2"),
+        (fault("isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2"), "n0 had no connection to n1 and n2"),
         (fault("one-way", "n0", "n1 -x-> n0"), "n0 heard nothing from n1"),
         (fault("one-way", "n0", "n0 -x-> n1"), "n1 heard nothing from n0"),
         (fault("pause", "n0"), "n0 was paused"),
@@ -102,7 +102,7 @@ def test_who_voted_for_a_candidate_with_an_older_log_is_named() -> None:
     lost = replace(violation("leader completeness"), at=4)
     assert Surroundings([], traces).explain(lost).said == (
         "the log of n0 ended at entry 6 of term 1, but nodes with newer logs voted for it: n1"
-        " (entry 7 of term 1)"
+        " (last entry 7 of term 1)"
     )
     assert Surroundings([], traces).explain(lost)[1:] == (("n1",), 3, UP_TO_DATE)
 
@@ -146,8 +146,8 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
     ]
     wrote = violation("entries come from leaders")
     assert Surroundings([], {"n0": kept}).explain(wrote).said == (
-        "n0 had won only term 1, but did not step down when it saw a later one at 2.000 s: it kept"
-        " leading in term 2"
+        "n0 kept leading in term 2, although it was elected for term 1: it did not step down when"
+        " it saw a later term at 2.000 s"
     )
     stepped_down = RoleChanged(at=2 * SECOND, role="follower", term=2)
     assert not Surroundings([], {"n0": [*kept, stepped_down]}).explain(wrote).said
@@ -157,15 +157,15 @@ def test_a_node_that_lost_its_data_was_robbed_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
     around = Surroundings([fault("lose-disk", "n0")], {"n0": [empty]})
     told = around.explain(violation("terms never go back")).said
-    assert told.startswith("the test destroyed data of n0 (lose-disk at 2.000 s); a correct node ")
+    assert told.startswith("a fault destroyed data of n0 (lose-disk at 2.000 s); a correct node ")
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
     assert Surroundings([fault("lose-power", "n0")], kept).explain(violation("recovery")).said == (
-        "the test had stopped n0 (lose-power at 2.000 s)"
+        "a fault had stopped n0 (lose-power at 2.000 s)"
     )
     assert Surroundings([fault("crash-at", "n0")], kept).explain(violation("recovery")).said == (
-        "the test had stopped n0 between two of its steps (crash-at, after 2.000 s)"
+        "a fault had crashed n0 in the middle of its work (crash-at, after 2.000 s)"
     )
     dying = violation("unexpected death")
     assert Surroundings([fault("kill", "n0")], {}).explain(dying).said == (
-        "n0 was starting again (kill at 2.000 s)"
+        "n0 died while restarting after a fault (kill at 2.000 s)"
     )

@@ -1,4 +1,4 @@
-"""Calls whose client breaks get an outcome, and faults that cannot be injected are noted."""
+"""A call gets an outcome even if its client raises; a fault that cannot be injected is noted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ctrl-C ends a live run in order, even if it is pressed twice."""
+"""Ctrl-C shuts a live run down cleanly, even if it is pressed twice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A report in which every string that can come from outside is an attack or a nuisance."""
+"""A report in which every string from outside is an injection attempt or hard to display."""
 
 from __future__ import annotations
 

@@ -225,7 +225,10 @@ EMPTY_CLUSTER: Final = ClusterLife(
 
 
 def synthetic_messages() -> Messages:
-    """Make messages around the falsified read: questions, answers, entries, one of them lost."""
+    """Make two seconds of messages, near the time of the read that ``stale_read`` falsifies.
+
+    Clients send requests to n0, and n0 sends entries to its followers. One entry in 50 is lost.
+    """
     arrows: list[Arrow] = []
     for tick in range(400):
         at = 16 * SECOND + tick * 5 * MS

@@ -1,4 +1,4 @@
-"""The script in the package is what its modules build."""
+"""The report's committed JavaScript bundle is up to date with its sources, and safe to embed."""
 
 from __future__ import annotations
 

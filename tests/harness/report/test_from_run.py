@@ -1,4 +1,4 @@
-"""The report of a stored run; whatever goes wrong with it, the verdict stays."""
+"""Tests of writing a stored run's report; a failure to write it never changes the verdict."""
 
 from __future__ import annotations
 

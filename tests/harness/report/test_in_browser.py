@@ -56,7 +56,7 @@ def show(browser: Browser, tmp_path: Path) -> Show:
 
 
 def lanes(tab: Opened) -> float:
-    """Return the height of a row in the timeline of ten clients, as ``timeline.js`` has it."""
+    """Return the row height, in pixels, that ``timeline.js`` uses for a timeline of ten clients."""
     assert tab.page.locator("#timeline canvas").bounding_box()
     return 24
 

@@ -1,4 +1,4 @@
-"""The numbers that are drawn match small histories counted by hand."""
+"""The numbers in a report's plots and tables match small histories that were counted by hand."""
 
 from __future__ import annotations
 

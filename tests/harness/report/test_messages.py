@@ -1,4 +1,4 @@
-"""The messages that traces prove to have been sent, with traces small enough to read."""
+"""Tests of how a report infers the messages between nodes from their traces."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The data that a report draws, and that their size is limited."""
+"""Tests of the data that a report embeds for its plots, including the limits on their size."""
 
 from __future__ import annotations
 

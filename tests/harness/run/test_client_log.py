@@ -45,7 +45,7 @@ def test_attempts_are_read_back_on_the_clock_of_the_journal(tmp_path: Path) -> N
             node="n1",
             departed=100,
             returned=300,
-            answer="does not lead, but names n0",
+            answer="does not lead, but names n0 as leader",
         ),
         Attempt(client="p3", node="n1", departed=400, returned=500, answer="answered"),
         Attempt(client="p3", node="n1", departed=600, answer="cannot be reached"),

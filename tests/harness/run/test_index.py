@@ -1,4 +1,4 @@
-"""The index finds the runs in the directories, whatever happened to either."""
+"""The run store's index finds all runs, even after it or the run directories were changed."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ def test_a_row_says_what_the_files_say(store: Path) -> None:
 
 
 def age(root: Path) -> None:
-    """Make all folders look unchanged for long, so that the index need not read them again."""
+    """Set all folders' modification times far back, so that the index need not read them again."""
     for folder in root.iterdir():
         if folder.is_dir() and not folder.is_symlink():
             os.utime(folder, ns=(10**18, 10**18))

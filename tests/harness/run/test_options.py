@@ -43,7 +43,7 @@ EVERY = RunOptions(
     tls=True,
     seed=8,
 )
-"""Options of which none has its default value."""
+"""Run options in which every field differs from its default."""
 
 TYPED = {one.identifier for one in OPTIONS.values()}
 

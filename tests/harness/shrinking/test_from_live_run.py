@@ -1,4 +1,4 @@
-"""Live runs are repeated by their plan, or by the simulated run that comes closest."""
+"""A stored live run can be repeated live, or as a simulated run that makes the same calls."""
 
 from __future__ import annotations
 

@@ -59,7 +59,7 @@ from tests.harness.stored import store_run
 
 @cache
 def planted() -> Simulated:
-    """Simulate some 400 operations and 8 faults on nodes that commit without a majority."""
+    """Simulate about 400 operations and 8 faults on nodes that commit without a majority."""
     config = RunOptions(
         seed=6, nodes=5, faults=("partition", "kill"), time_s=19.0, rate_hz=20.0,
         bug="minority-commit", options={"retries": "exactly-once"},
@@ -74,7 +74,7 @@ def planted() -> Simulated:
 
 @cache
 def padded() -> Simulated:
-    """Simulate a stored run that was shrunk to two steps, with twelve writes more."""
+    """Add twelve irrelevant writes to the shrunk run of ``forgets-vote``, and simulate it."""
     plan = read_regression(SHRUNK / "forgets-vote.json").plan
     more = (call(50 + 40 * number, number % 3, Write("k9", number)) for number in range(12))
     calls = sorted((*calls_of(plan), *more), key=lambda one: one.at_ns)

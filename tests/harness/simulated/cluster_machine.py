@@ -34,7 +34,7 @@ from tests.system_under_test.gossip_raft.watched import done
 
 WORKERS: Final = 3
 NAMED: Final = tuple(NodeId(f"n{number}") for number in range(3))
-"""The nodes that faults may name, because every cluster has them."""
+"""The nodes n0 to n2. Faults name only these, because they exist in a cluster of any size."""
 PATIENCE_NS: Final = 120_000 * MS
 
 
@@ -142,7 +142,7 @@ class ClusterMachine(RuleBasedStateMachine):
     # --- helpers -----------------------------------------------------------------------
 
     def _begin(self, world: WorldOptions, seed: int) -> None:
-        """Start the cluster and wait for its first election, so examples begin with a leader."""
+        """Start the cluster and wait for a leader, so that each Hypothesis example has one."""
         self.cluster = cluster = SimulatedCluster(
             world,
             lambda name: derive(seed, "world", name),

@@ -1,8 +1,8 @@
-"""Simulated clusters under attack stay safe and recover; clusters with a bug are found out.
+"""Simulated clusters stay safe and recover under heavy faults; clusters with a bug are caught.
 
-Runs drawn from a seed alone are tested in ``tests/harness/simulated/test_run.py``. Here faults
-follow one another closely, and every campaign exercises one part of the protocol and checks that it
-did.
+Each ``Campaign`` here is a hand-picked mix of frequent faults, aimed at one part of the protocol.
+Its test also checks that the runs really used that part. Runs with entirely random plans are tested
+in ``tests/harness/simulated/test_run.py``.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ WIPED: Final = Campaign(nodes=3, faults=("disk", "crash"), node=COMPACTING)
 OUTDATED: Final = Campaign(
     nodes=3, faults=("weather",), node={**COMPACTING, "snapshot_entries_max": 1, "log_keep": 0}
 )
-"""A campaign that takes snapshots all the time, and in which old ones arrive again."""
+"""Nodes take snapshots all the time, and a bad network delivers old ones late or twice."""
 CHURNING: Final = Campaign(nodes=5, faults=("membership", "partition", "crash"), node=COMPACTING)
 LEASING: Final = Campaign(
     nodes=3, faults=("isolate", "drift"), workload="register", reads="lease", node=QUICK
@@ -46,7 +46,7 @@ LEASING: Final = Campaign(
 
 
 class NeverLapses(Rules):
-    """Rules of a leader that hears from no other node, but goes on leading and reading."""
+    """Buggy rules: a leader that hears from no other node keeps leading and serving reads."""
 
     def keeps_leading(self, contacts: int, members: int) -> bool:
         del contacts, members

@@ -35,7 +35,7 @@ class AnyCluster(ClusterMachine):
 
 
 class CalmCluster(ClusterMachine):
-    """A cluster in which the only fault cuts off its leader, so that a bug is found soon."""
+    """A cluster whose only fault is an isolated leader; with so few choices, a bug shows soon."""
 
     @initialize()
     def begin(self) -> None:

@@ -1,4 +1,4 @@
-"""The files of the bundled databases can be loaded, are short, and name what is not installed."""
+"""Each bundled system loads, has a short file, and reports any program that is not installed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Faults of calls that share a stream, with our own client and server at its ends."""
+"""A proxy can drop, repeat, delay or fail single calls, even if they share one gRPC stream.
+
+The two ends of the stream are the real client and server of Hearsay's own cluster.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +30,9 @@ HOUR = Nanos(3_600_000_000_000)
 
 
 class Asked:
-    """A server that answers everything, and the client that asks it.
+    """A server that answers every request, and a client that calls it through a proxy.
 
-    Calls are told apart by the name of the cluster that they contain.
+    The test gives each call a name, which travels in the ``cluster`` field of its envelope.
     """
 
     def __init__(self, layer: ProxyLayer, peer: Peer) -> None:
@@ -45,11 +48,17 @@ class Asked:
             call.answer(wire.ClientReply(envelope=request.envelope))
 
     async def heartbeat(self, name: str, timeout_s: float = DEADLINE_S) -> str:
-        """Make a call over the stream; return its name if it was answered, else the status."""
+        """Send a heartbeat over the gRPC stream that calls share.
+
+        Return ``name`` if the call was answered, else the name of its gRPC error code.
+        """
         return await self._ask(wire.HeartbeatRequest(), name, timeout_s)
 
     async def status(self, name: str, timeout_s: float = DEADLINE_S) -> str:
-        """Do the same with a call that has a stream of its own."""
+        """Send a status request, which gets a gRPC stream of its own.
+
+        Return ``name`` if the call was answered, else the name of its gRPC error code.
+        """
         return await self._ask(wire.StatusRequest(), name, timeout_s)
 
     async def _ask(self, request: Any, name: str, timeout_s: float) -> str:
@@ -61,7 +70,7 @@ class Asked:
         return str(reply.envelope.cluster)
 
     async def impose(self, condition: Condition, link: Link = THERE) -> None:
-        """Impose a condition, and wait for a connection that the relay follows."""
+        """Impose ``condition`` on ``link``, and wait until the client is connected."""
         await self.layer.impose([link], condition)
         assert await self._peer.connected()
 

@@ -1,4 +1,8 @@
-"""A link that no node uses cannot be broken, and a paused node must be silent."""
+"""Tests of how the proxies tell whether a fault took effect.
+
+A cut between nodes is refused if the nodes have never used the proxies. A node that was paused must
+not send anything.
+"""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ SECRET = "-----BEGIN PRIVATE KEY-----"  # noqa: S105  Nobody's.
 
 
 class Client:
-    """A minimal browser that only makes requests."""
+    """A synchronous HTTP client that calls the web app directly, without a server or a browser."""
 
     def __init__(self, app: Starlette, host: str = "127.0.0.1:8080") -> None:
         self._transport = httpx.ASGITransport(app)

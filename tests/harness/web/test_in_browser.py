@@ -1,4 +1,4 @@
-"""The pages in a browser: clicks, filters, a run under way, both color schemes."""
+"""Browser tests of ``hearsay serve``: clicks, filters, a run under way, both color schemes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.browser
 
 @pytest.fixture
 def address(store: Path) -> Iterator[str]:
-    """Serve the store with the command; yield the address."""
+    """Start ``hearsay serve`` on the run store ``store``, and yield its URL."""
     start = command("serve", "--port", "0", "--store", store)
     with subprocess.Popen(start, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None

@@ -70,7 +70,11 @@ class Callee:
         self._heard.set()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Wait for ``condition``; calls that bypass the proxies keep the event loop turning."""
+        """Wait until ``condition`` holds.
+
+        Between checks, make a dummy call that bypasses the proxies. This lets other tasks run
+        without a sleep.
+        """
         turn: Any = self.bystander.unary_unary("/test.Service/Turn")
         async with asyncio.timeout(DEADLINE_S):
             while not condition():

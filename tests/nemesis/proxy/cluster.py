@@ -122,7 +122,7 @@ class Server:
 
 
 class Cluster:
-    """Nodes behind a proxy layer. ``settle`` uses a second layer to wait for traffic to end."""
+    """Fake nodes behind a proxy layer, for tests that open connections and send bytes."""
 
     def __init__(self, nodes: Sequence[str]) -> None:
         self.layer = ProxyLayer(nodes, random.Random(1))
@@ -153,7 +153,7 @@ class Cluster:
             await peer.until(lambda peer: peer.lost)
 
     async def dial(self, source: str, target: str) -> Peer:
-        """Open a connection and return its near end; the far end may have no listener."""
+        """Open a connection and return the source's end of it; the target need not be listening."""
         near = await dial(self.layer, source, target)
         self._nears.append(near)
         return near
@@ -165,10 +165,11 @@ class Cluster:
         return near, await self.servers[target].peer(number)
 
     async def settle(self) -> None:
-        """Wait until everything that was on its way has arrived, or never will.
+        """Wait until all bytes in flight have arrived, or never will.
 
-        This takes two round trips on a connection of its own in the same event loop: the first lets
-        sockets be read, the second what was then written.
+        Instead of sleeping, make two round trips through a separate, fault-free proxy in the same
+        event loop. During the first, the proxies under test read their sockets. During the second,
+        the receivers read what those proxies have forwarded.
         """
         assert self._bystanders is not None
         *_, near, far = self._bystanders

@@ -1,4 +1,4 @@
-"""Calls that gRPC itself makes and serves, with a relay in between."""
+"""Tests of the relay that injects faults into single calls, with a real gRPC client and server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The effects of conditions on bytes and connections; each condition can be lifted by itself."""
+"""Tests of what each condition does to bytes and connections, and of lifting each separately."""
 
 from __future__ import annotations
 
@@ -157,7 +157,7 @@ async def test_an_end_is_heard_late_and_what_was_said_before_in_time(
     assert not far.ended
     assert not far.lost
     assert await cluster.layer.lift([AB], SlowClose(HOUR)) == Evidence(
-        "delayed the end of 1 connection on 1 link", effect=True
+        "delayed the closing of 1 connection on 1 link", effect=True
     )
     await far.until(lambda peer: peer.ended or peer.lost)
 
@@ -200,7 +200,7 @@ async def test_conditions_on_one_link_are_lifted_one_by_one(cluster: Cluster) ->
     await cluster.layer.lift([AB], Slow(HOUR))
     await far.hears(b"held")
     assert await cluster.layer.lift([AB], CUT) == Evidence(
-        "this condition was not active", effect=False
+        "nothing to undo: the fault was not active", effect=False
     )
 
 

@@ -1,4 +1,4 @@
-"""A condition took effect if it affected traffic, and not if the link was unused."""
+"""A condition counts as having taken effect only if it really affected some traffic."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A relay of lines loses, repeats and delays single messages, and leaves them whole."""
+"""``LineRelay`` loses, repeats and delays messages of one line each, but never splits one."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from hearsay.system_under_test.control import Link
 
 
 def relay(*weather: Weather) -> tuple[LineRelay, Gate]:
-    """Return a relay with this weather on the way from its opener to the other side."""
+    """Return a relay for a connection from a to b, and its ``Gate`` for that direction.
+
+    The ``weather`` conditions (random loss, repetition and delay) apply only from a to b.
+    """
     there, back = (Gate(Link(*way), random.Random(1)) for way in (("a", "b"), ("b", "a")))
     for condition in weather:
         there.impose(condition)

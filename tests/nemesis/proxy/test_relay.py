@@ -44,7 +44,7 @@ def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def asked(stream: int = 1, data: bytes = b"question") -> bytes:
-    """Return what a client sends for one call, from the preface on."""
+    """Return the bytes that a client sends for one call, starting with the HTTP/2 preface."""
     return PREFACE + SettingsFrame().serialize() + head(stream) + body(stream, data, "END_STREAM")
 
 

@@ -16,7 +16,7 @@ from tests.nemesis.proxy.cluster import DEADLINE_S, Peer, Server
 
 
 class Nodes:
-    """Two nodes with two services each, and what connects to them."""
+    """Proxies for the nodes a and b, with two services each, and the test's connections to them."""
 
     def __init__(self) -> None:
         self.owners: dict[int, str] = {}
@@ -30,7 +30,7 @@ class Nodes:
         return self.owners.get(accepted.getpeername()[1])
 
     async def dial(self, source: str | None, service: str) -> Peer:
-        """Connect to that service of b, as ``source`` or as a stranger."""
+        """Connect to ``service`` of node b from node ``source``; None means an unknown process."""
         loop = asyncio.get_running_loop()
         sock = socket.socket()
         sock.bind(("127.0.0.1", 0))

@@ -51,9 +51,9 @@ class Campaign:
         return simulate(replace(plan, schedule=schedule, world=world), mutant)
 
     def survived(self, seeds: int) -> list[Simulated]:
-        """Run correct nodes with several seeds, accept no violation, and return the runs.
+        """Run correct nodes with several seeds, assert that no run is invalid, and return the runs.
 
-        In one of ten runs it may happen that no fault takes effect, which is inconclusive.
+        Up to a tenth of the runs may be inconclusive, because sometimes no fault takes effect.
         """
         runs = [self.run(seed) for seed in range(seeds)]
         verdicts = [simulated.verdict(Budget()) for simulated in runs]

@@ -1,4 +1,4 @@
-"""Positions, entries and records of which a test says only what matters, and a node's host."""
+"""Test helpers: builders of log positions, entries and gossip records, and a minimal host."""
 
 from __future__ import annotations
 
@@ -41,7 +41,10 @@ def entry(index: int, term: int = 1) -> Entry:
 
 
 def drain(node: Node) -> list[Ready]:
-    """Do what a host would, including writes to disk; return what the node asked for."""
+    """Take every pending ``Ready`` (batch of effects) from ``node``, and return them.
+
+    Like a host, confirm the node's disk writes and apply its committed entries. No message is sent.
+    """
     readys = []
     while ready := node.take_ready():
         readys.append(ready)

@@ -1,7 +1,7 @@
-"""The tests that fail if a rule of ``docs/protocol.md`` is broken, clause by clause.
+"""Every clause of every rule in ``docs/protocol.md`` has tests that fail if it is broken.
 
-A name is that of a transcript in one of ``TRANSCRIPTS``, or of a test function. ``test_every_rule``
-shows that each broken decision changes a transcript.
+``GUARDS`` lists them, each as the name of a test function or as a transcript ("golden/NAME" or
+"mutants/NAME"). ``test_every_rule`` does a similar job for the methods of ``Rules``.
 """
 
 from __future__ import annotations

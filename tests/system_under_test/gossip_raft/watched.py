@@ -44,7 +44,10 @@ def done(work: Coroutine[Any, Any, Result]) -> Result:
 
 
 class WatchedCluster(SimulatedCluster):
-    """A simulated cluster that records messages: ``heard`` by nodes, ``answers`` to clients."""
+    """A simulated cluster that records its messages.
+
+    Messages to nodes are collected in ``heard``, and messages to clients in ``answers``.
+    """
 
     def __init__(
         self,
@@ -54,7 +57,7 @@ class WatchedCluster(SimulatedCluster):
         *,
         rules: Callable[[], Rules] = Rules,
     ) -> None:
-        """Start the cluster; ``node`` has settings beyond those in ``QUICK``."""
+        """Start the cluster; ``node`` holds node settings that override or extend ``QUICK``."""
         options = WorldOptions(nodes=nodes, node={**QUICK, **(node or {})})
         super().__init__(options, lambda name: derive(seed, name), rules=rules)
         self.heard: list[Message] = []
@@ -89,7 +92,7 @@ class WatchedCluster(SimulatedCluster):
         self.network.send(Message(client, node, RequestId(self._asked), Term(0), (), body))
 
     def append(self, count: int, *, every_ms: int) -> None:
-        """Ask the current leader to append the numbers from 1 to ``count`` to the list x."""
+        """Ask the leader to append 1 to ``count`` to the key "x", one number per ``every_ms``."""
         leader = self.leading()
         for number in range(1, count + 1):
             self.ask(leader, PutEntries(Session(ClientId("c"), number), (Append("x", number),)))

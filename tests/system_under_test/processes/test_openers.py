@@ -1,4 +1,4 @@
-"""A connection belongs to the node whose processes have its other end open."""
+"""The harness finds out which node opened a connection, by finding the process with its socket."""
 
 from __future__ import annotations
 

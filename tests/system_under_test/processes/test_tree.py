@@ -1,4 +1,4 @@
-"""A node's child processes are stopped and killed with it, whatever sessions they have."""
+"""A node's child processes are stopped and killed with it, even those in other Unix sessions."""
 
 from __future__ import annotations
 

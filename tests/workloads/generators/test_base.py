@@ -60,7 +60,7 @@ def takes(latency: int) -> Answer:
 
 
 def chance(seed: int, latency_max: int = 50 * MS) -> Answer:
-    """Answer after random latencies; one call in ten is indeterminate."""
+    """Return a function that answers calls after random delays, one in ten as indeterminate."""
     rng = random.Random(seed)
 
     def drawn(call: Call, now: Nanos) -> tuple[Nanos, Outcome]:  # noqa: ARG001
@@ -125,7 +125,10 @@ def generators(draw_: st.DrawFn, depth: int = 3) -> Generator:
 @given(generator=generators(), seed=st.integers(0, 99), concurrency=st.integers(1, 4))
 def test_any_generator_keeps_the_laws(generator: Generator, seed: int, concurrency: int) -> None:
     class Watched:
-        """Wraps a generator, calls it twice at each step, and checks that it obeys the laws."""
+        """Wraps a generator, and checks the laws in the docstring of ``generators.base``.
+
+        It calls the generator twice at each step, to check that the result is the same.
+        """
 
         def __init__(self, inner: Generator) -> None:
             self.inner = inner

@@ -1,4 +1,4 @@
-"""Generators can go on with other random numbers."""
+"""Tests of ``redrawn``, which reseeds an existing generator so that it makes different calls."""
 
 from __future__ import annotations
 

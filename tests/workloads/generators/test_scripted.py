@@ -1,4 +1,4 @@
-"""A script is followed exactly, to the nanosecond if its workers are free."""
+"""Each call of a script is made exactly on time, or as soon afterwards as its worker is idle."""
 
 from __future__ import annotations
 

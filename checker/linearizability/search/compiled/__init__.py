@@ -26,7 +26,9 @@ operations.  This has three consequences:
 A row
 -----
 
-One configuration is a row of 64-bit words.  If the slots need W words of bits, these are:
+One configuration is a *row* of 64-bit words. Each open answered operation has a bit position in it,
+its *slot*. Crashed operations with equal calls share a counter, their *lane*. If the slots need W
+words of bits, a row is:
 
     word   0         1 ... W        W+1 ... 2W     2W+1 ...
          +---------+--------------+--------------+-----------------------------------------+
@@ -38,9 +40,8 @@ One configuration is a row of 64-bit words.  If the slots need W words of bits, 
            state     taken effect   not yet found  taken effect; the top bit of each lane
                                     its answer     is 0, as a guard for comparisons
 
-A *slot* belongs to an answered operation while it is open.  A *lane* belongs to crashed operations
-with equal calls, for as long as anybody can notice their effect.  Both are reused.  An *observer*,
-such as a read, changes no state; a *mutator* may.
+A slot is reused once its operation has returned, and a lane once nobody can notice the effect of
+its operations any more. An *observer*, such as a read, changes no state; a *mutator* may.
 
 An example
 ----------
@@ -76,9 +77,9 @@ These rows are kept after each event, with the bits of c, b and a from left to r
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last
   event, so the history is linearizable, in the order b, a, c.
 
-Had c read 3, no row could have linearized it when it returned.  The search would be stuck at c,
-and the states of the rows, 1 and 2, would be the reasons.  If operation a had crashed, it would
-have lane 0 instead of a slot, and the row with state 1 would have 1 in ``used`` instead of a bit in
+Had c read 3, no row could have linearized it when it returned. The search would be stuck at c, and
+would report that the register could only hold 1 or 2. If operation a had crashed, it would have
+lane 0 instead of a slot, and the row with state 1 would have 1 in ``used`` instead of a bit in
 ``done``.
 
 The files

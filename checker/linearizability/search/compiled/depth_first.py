@@ -17,14 +17,14 @@ Answered operations are numbered in the order of invocation.  One configuration 
     +-------+-------+-------------------------------------+---------------------------------------+
     | state | first | done                                | used                                  |
     +-------+-------+-------------------------------------+---------------------------------------+
-              the     bit i mod 64 W: operation i,          one word for each group of indeterminate
-              first   which was invoked later than            operations with equal calls: how
-              not     ``first``, is linearized                many of them have taken effect
-              done
 
-All operations before ``first`` are linearized, and none that was invoked after ``first`` returned.
-So the bits form a ring that is sized for the most invocations that occur while one operation is
-open.
+* ``first`` is the number of the first operation that is not linearized yet.
+* ``done`` has W words of bits.  Bit ``i % (64 * W)`` is set if a later operation i is linearized.
+* ``used`` has one word for each *group* (indeterminate operations with equal calls).  It counts
+  how many of them have taken effect.
+
+An operation that was invoked after ``first`` returned cannot be linearized yet. So ``done`` is a
+ring buffer, sized for the most invocations that occur while one operation is open.
 
 An example
 ----------
@@ -40,8 +40,8 @@ A register holds nil.  There are three answered operations:
     1,   first 1, done --2   return of 1   The read fits already.  Now 1 must follow:
     2,   first 3                           All are linearized, in the order 0, 2, 1.
 
-Had operation 2 read 3, it would have blocked every order.  The latest deadline of all rows would
-have been its return: all earlier returns can be explained, but this one cannot.
+Had operation 2 read 3, it would have blocked every order. No row would have got a deadline beyond
+the return of operation 2, so the search would report that answer as the first impossible one.
 """
 
 from __future__ import annotations
@@ -82,10 +82,11 @@ from hearsay.checker.linearizability.search.compiled.steps import (
 from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
+# The offsets of the parts of a row, in words: see the picture above.
 _STATE: Final = 0
 _FIRST: Final = 1
 _DONE: Final = 2
-"""Word offsets within a row."""
+"""The word of a configuration at which its bitmask of linearized ops begins."""
 _NEVER: Final = 2**31 - 1
 _ROWS_AT_FIRST: Final = 1 << 10
 
@@ -118,16 +119,17 @@ class DepthFirst:
         self._tried = with_known(tried, operations.steps)
 
     def answer_within(self, work: int) -> Answer[Refuted] | None:
-        """Make at most ``work`` more rows; return the answer if it is found.
+        """Search on for a limited time; return the answer, or None if there is none yet.
 
-        A step of the model counts as ``STEP_COSTS`` rows.
+        ``work`` is the number of configurations to try. Each call of the Python model counts as
+        ``STEP_COSTS`` configurations.
         """
         scalars = self._tried.scalars
         until = int(scalars[EXPLORED]) + work
         while not self._is_full:
             status = advance(self._mode, self._guess, self._tried, until)
             if status == STEPS_MISSING:
-                assert self._step is not None, "only tables have steps to learn"
+                assert self._step is not None, "a step is missing, but there is no model to ask"
                 until -= STEP_COSTS * int(scalars[MISSES])
                 self._tried = with_steps(self._tried, self._guess.need.size, self._step)
             elif status == FULL:
@@ -139,7 +141,7 @@ class DepthFirst:
         return None
 
     def _has_grown(self) -> bool:
-        """Make room for four times as many rows; return false if the budget forbids that."""
+        """Make room for four times as many configurations; false if the budget forbids it."""
         old = self._tried
         rows, words = old.pool.shape
         if (
@@ -158,9 +160,9 @@ class DepthFirst:
         return True
 
     def _refuted(self) -> Refuted:
-        """Return the proof of a violation after the search has tried all rows.
+        """Return the proof of a violation after the search has tried all configurations.
 
-        The latest deadline of any row is the first return that no order explains.
+        The proof names the earliest completion that no configuration got past.
         """
         tried, operations = self._tried, self._operations
         rows, latest = int(tried.scalars[POOL]), tried.scalars[DEADLINE]
@@ -183,16 +185,20 @@ def _is_done(guess: Guess, row: Int64s, op: int) -> bool:
 
 @bare_inner_jit
 def _flip(guess: Guess, row: Int64s, op: int) -> None:
-    """Set the bit of an op that is linearized, or clear it once ``first`` has passed the op."""
+    """Flip the bit that marks ``op`` as linearized in the configuration ``row``.
+
+    The bit is cleared for reuse once all earlier ops are linearized too.
+    """
     at = op % guess.bits.size
     row[_DONE + (at >> 6)] ^= bit_of(at)
 
 
 @bare_inner_jit
 def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
-    """Linearize all observers that fit the state of ``row``; return the row's deadline.
+    """Linearize every read-only op whose answer fits the state of the configuration ``row``.
 
-    The deadline is the event number of the earliest return among the ops not yet linearized.
+    Return its *deadline*: the event number of the earliest completion among the ops that are still
+    not linearized.
     """
     deadline = np.int64(_NEVER)
     op = row[_FIRST]
@@ -216,7 +222,7 @@ def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
 
 @bare_inner_jit
 def _place(tried: Tried, row: Int64s) -> int:
-    """Return the index of ``row`` in the hash table ``places``, or a free index if it is new."""
+    """Find the configuration ``row`` in the hash table; return its index, or a free one if new."""
     key = np.int64(0)
     for word in range(row.size):
         key = mixed(key ^ row[word])
@@ -241,7 +247,10 @@ def _find_places(tried: Tried) -> None:
 
 @bare_inner_jit
 def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) -> bool:
-    """Apply ``op`` to row ``at``, writing to ``scratch``; return false if it cannot come next."""
+    """Try to linearize the answered ``op`` next; return false if it cannot come next.
+
+    Start from the configuration ``tried.pool[at]``, and write the result to ``tried.scratch``.
+    """
     row, before = tried.pool[at], np.int64(guess.after[op])
     if guess.observer[op] or _is_done(guess, row, op):
         return False
@@ -258,9 +267,10 @@ def _follow_answered(mode: int, guess: Guess, tried: Tried, at: int, op: int) ->
 
 @bare_inner_jit
 def _follow_group(mode: int, guess: Guess, tried: Tried, at: int, group: int) -> bool:
-    """Apply the next indeterminate op of ``group`` to row ``at``, writing to ``scratch``.
+    """Try to linearize one more op of ``group``, a set of indeterminate ops with equal calls.
 
-    Return false if no op of the group can follow, or if it would not change the state.
+    Start from the configuration ``tried.pool[at]``, and write the result to ``tried.scratch``.
+    Return false if no op of the group can come next, or if it would not change the state.
     """
     row = tried.pool[at]
     place = row.size - (guess.member_from.size - 1) + group
@@ -281,7 +291,7 @@ def _follow_group(mode: int, guess: Guess, tried: Tried, at: int, group: int) ->
 
 @bare_inner_jit
 def _enter(tried: Tried, place: int, deadline: int) -> None:
-    """Add the row in ``scratch`` to the pool, and push it onto the search path."""
+    """Record the configuration ``tried.scratch`` as visited, and push it onto the search stack."""
     scalars = tried.scalars
     at, depth = scalars[POOL], scalars[DEPTH]
     copy(tried.pool[at], tried.scratch)
@@ -295,10 +305,11 @@ def _enter(tried: Tried, place: int, deadline: int) -> None:
 
 @bare_inner_jit
 def _choose(mode: int, guess: Guess, tried: Tried) -> int:
-    """Build the next successor of the path's last row in ``scratch``; backtrack if it has none.
+    """Build the next configuration to visit, in ``tried.scratch``; backtrack where necessary.
 
-    Return ``FINISHED`` if a successor was built, ``STUCK`` if nothing is left to try, or
-    ``STEPS_MISSING``. The answered ops are tried first, then the groups of indeterminate ops.
+    It extends the configuration on top of the search stack by one op, trying answered ops before
+    indeterminate ones. Return ``FINISHED`` if one was built, ``STUCK`` if nothing is left to try,
+    or ``STEPS_MISSING`` if the caller must first get a state transition from the Python model.
     """
     scalars, answered = tried.scalars, guess.begun.size
     while scalars[DEPTH]:
@@ -326,8 +337,8 @@ def _choose(mode: int, guess: Guess, tried: Tried) -> int:
 def advance(mode: int, guess: Guess, tried: Tried, until: int) -> int:
     """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
-    On the first call, ``scratch`` must hold the initial row.  The search pauses once it has made
-    ``until`` rows in total.
+    On the first call, ``tried.scratch`` must hold the initial configuration. The search pauses when
+    its total count of configurations reaches ``until``.
     """
     scalars = tried.scalars
     while scalars[EXPLORED] < until:

@@ -36,14 +36,17 @@ from hearsay.histories.op import Op, answer_of
 from hearsay.histories.values import identity
 
 _SHIFT: Final = 2**50
-"""An offset added to a counter's sums, as ``rows.step`` uses negative states as error codes."""
+"""An offset that keeps a counter's values positive, since negative states are error codes."""
 _CODES_MAX: Final = 2**31
-"""The limit above which ``_kinds`` renumbers its codes, to keep them from overflowing 64 bits."""
+"""The size above which ``_kinds`` renumbers the integers into which it packs each op's fields.
+
+Packing one more field multiplies them, and the product must still fit into 64 bits.
+"""
 _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
 _READ: Final = FUNCTIONS.index("read")
 _BEYOND_COLUMNS: Final = FUNCTIONS.index("transfer")
-"""The first entry of ``FUNCTIONS`` whose calls carry more data than ``Columns`` can hold."""
+"""The index in ``FUNCTIONS`` from which on calls carry more data than ``Columns`` can hold."""
 
 
 class Steps(Generic[State]):
@@ -86,7 +89,8 @@ class Encoded(Generic[State]):
         operations: All operations except the failed ones.
         rows: The position of each of these in the ``ops`` passed to ``encode``.
         states: The model's state for each state number; None for a counter, whose numbers are sums.
-            A number past the end of this list stands for several states.
+            States that no answer can tell apart may share a number past the end of this list, such
+            as all strings that no read can follow (see ``told.py``).
         steps: The model's step function on state numbers; None if the kernel needs no callback.
     """
 
@@ -109,7 +113,7 @@ def encode(
 ) -> Encoded[State]:
     """Encode one object's operations as numbers; pass ``columns`` if they are already computed.
 
-    If ``apart`` is true, each element of a set may be judged as a separate object.
+    If the model is a set, ``apart`` allows judging each of its elements as a separate object.
 
     Cost: O(n log n), and O(n) steps in Python if there are no columns yet.
     """
@@ -173,14 +177,15 @@ def encode(
 
 
 def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
-    """Return the ops in these rows; building them from columns is faster in bulk."""
+    """Return the ops at these indices; ``LazyOps`` builds them faster in one batch."""
     return ops.at(rows) if isinstance(ops, LazyOps) else [ops[row] for row in rows.tolist()]
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
-    """Compute ``Problem.asks``: for each op in ``examples``, a number shared by equal calls.
+    """Number the calls in ``examples`` (one op of each kind), so that equal calls share a number.
 
-    Without indeterminate operations the numbers are never compared, so each op gets its own.
+    The search uses these numbers (``Problem.asks``) only to match indeterminate ops with answered
+    ones. If there are no indeterminate ops, each example simply gets a number of its own.
     """
     if not (columns.outcome > _FAILED).any():  # Only indeterminate operations are compared by it.
         return np.arange(len(examples), dtype=np.int32)
@@ -191,7 +196,7 @@ def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
 def _sums(
     answered: Sequence[tuple[Call, Ok | None]], model: SumModel, count: int
 ) -> tuple[int, list[tuple[int, int]]] | None:
-    """Return a counter's initial sum, and (required sum, amount added) for each kind of op.
+    """Return a counter's initial sum, and (sum required afterwards, amount added) for each op.
 
     All sums are offset by ``_SHIFT`` to make them positive. Return None if a sum may be too large
     for that, or if an answer is not a sum.

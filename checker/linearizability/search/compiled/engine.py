@@ -1,7 +1,8 @@
-"""Drive the kernels: choose how many configurations to keep, and give them memory and steps.
+"""Run the compiled searches, and decide how many configurations they keep.
 
-The depth-first search goes first.  If it does not finish soon, it alternates with the breadth-first
-search, and whichever finishes first gives the answer.  A traced search is breadth first only.
+The kernels return here when they need more memory, or a state transition from the Python model. The
+depth-first search goes first, and then alternates with the breadth-first search until one of them
+finishes. A *traced* search, which records the linearization, is breadth first only.
 """
 
 from __future__ import annotations
@@ -61,25 +62,24 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 
 _FIRST_WIDTH: Final = 16
-"""The number of configurations to keep at first."""
+"""The initial beam width: how many configurations the search keeps after each completion."""
 _WIDER: Final = 4
-"""The factor by which the number of configurations kept grows with each attempt."""
+"""The factor by which the beam width grows each time that a stuck search retries."""
 _ATTEMPTS: Final = 4
-"""The number of times that a stuck search retries from a snapshot, keeping more configurations."""
+"""The number of times that a stuck search retries from a checkpoint, with more configurations."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
-"""The retry before which the shortcuts ``_Run._counted`` and ``_Run._refuted_nearby`` are tried."""
+"""A search that gets stuck this many times in one place tries cheaper proofs of a violation."""
 _FARTHER: Final = 4
-"""The factor by which each further attempt starts farther back."""
+"""The factor by which a stuck search goes farther back in the history on each retry."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
-"""The sizes, in ops, of the stretches before the stuck op that are searched in isolation."""
+"""The sizes, in ops, of the excerpts that are checked alone where the search gets stuck."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
-"""The most configurations that the search of one such stretch may make: a tenth of a second."""
+"""The most configurations to spend on one short excerpt of the history: a tenth of a second."""
 _EVENTS_BETWEEN: Final = 256
-"""The number of events between two snapshots; the search can go back to a snapshot."""
+"""The number of events between two checkpoints, to which a stuck search can go back."""
 _EVENTS_BETWEEN_MAX: Final = 1024
-"""The number of events between snapshots while the search is easy.  It is larger because the
-overhead of a kernel call then equals the work of ten events."""
+"""The most events between two checkpoints; longer gaps save kernel calls on easy histories."""
 _EASY_ROWS: Final = 4
 """The search counts as easy while it keeps at most this many configurations."""
 _ROWS_AT_FIRST: Final = 1 << 12
@@ -87,7 +87,7 @@ _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
 """The number of configurations made between two checks of the deadline: tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
-"""The configurations per operation that the depth-first search may make in its first turn."""
+"""The configurations per op that the depth-first search may try before any other search starts."""
 _WORK_PER_STATE: Final = 50
 """The limit on configurations made in total, as a multiple of ``Budget.states_max``."""
 
@@ -102,13 +102,13 @@ def decide(
 ) -> Answer[Refuted]:
     """Decide whether these operations of one object are linearizable.
 
-    The search keeps few configurations at first, as most histories have many linearizations, and
-    more where these do not suffice.  Only a search that dropped none proves a violation.
+    This is a beam search: it drops all but a few configurations, and retries with more if it gets
+    stuck. A violation is proven only if the search gets stuck without having dropped any.
 
     Args:
         operations: The history of one object, as numbers.
         budget: ``states_max`` and ``bytes_max`` bound what is kept at one time.
-        step: The step function of the model, if the mode is ``TABLE``.
+        step: The step function of the model, if ``operations.mode`` is ``TABLE``.
         traced: If true, record the linearization.
         look_ahead: See ``lay_out``.
     """
@@ -132,13 +132,13 @@ def decide(
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[Refuted]:
-    """Judge several objects separately; return the worst answer, with an empty linearization.
+    """Judge several objects separately, and return the worst answer; no order is recorded.
 
     ``part`` has the object number of each op. For most objects, setting up a search costs more than
-    running it. So one depth-first search tries many objects together. If it fails, the group is
-    halved, down to single objects.
+    running it. So one short depth-first search tries many objects together. If it finds no
+    linearization, the group is halved, down to single objects.
     """
-    assert not traced, "a traced search does not split objects"
+    assert not traced, "cannot record one linearization of objects that are judged separately"
     explored = 0
     undecided: Undecided | None = None
     of_op = part.astype(np.int64)
@@ -202,7 +202,7 @@ def decide_from_any_value(
 class _Snapshot:
     """A checkpoint of the search: the configurations (``frontier``) just before ``event``.
 
-    ``is_exact`` is true if no configuration had been dropped by then.
+    ``is_exact`` is true if the beam search had not dropped any configuration up to that point.
     """
 
     event: int
@@ -225,7 +225,7 @@ class _OutOfBudget(Exception):
 
 
 class _Run:
-    """One breadth-first search: the kernel's arrays, and the snapshots from which it can retry."""
+    """One breadth-first search: the kernel's arrays, and checkpoints to go back to when stuck."""
 
     def __init__(
         self,
@@ -251,20 +251,23 @@ class _Run:
         self._memory.frontier[: len(initial), 0] = initial
         self._memory.scalars[ROWS] = len(initial)
         self.work_max = _WORK_PER_STATE * budget.states_max
-        """The number of configurations that may be made in all."""
+        """The total number of configurations after which the search gives up."""
         self.whole: Operations | None = None
-        """All operations, for ``_counted`` and ``_refuted_nearby``; None if those do not apply."""
+        """A register's full history, to try cheaper proofs on when stuck; None disables them."""
         self.rival: DepthFirst | None = None
-        """The depth-first search, which gets as much time as this one."""
+        """The depth-first search that takes turns with this breadth-first search."""
         self.foresees = True
         """True if the search looks ahead at later answers."""
         self._shown: Refuted | None = None
         self._exact = self._snapshot()
-        """The latest snapshot at which nothing had been dropped."""
+        """The latest checkpoint up to which the search had kept every configuration."""
         self._snapshots = [self._exact]
 
     def already(self, slots: Sequence[int]) -> None:
-        """Let the ops in ``slots`` optionally start as done: add an initial row for each subset."""
+        """Add an initial configuration for each subset of some ops that may have happened already.
+
+        ``slots`` has the bit position of each of these ops.
+        """
         for slot in slots:
             rows = int(self._memory.scalars[ROWS])
             done = self._memory.frontier[:rows].copy()
@@ -281,7 +284,7 @@ class _Run:
         self._memory = with_known(self._memory, steps)
 
     def answer(self) -> Answer[Refuted]:
-        """Search with few configurations first, and with more where that is not enough."""
+        """Run a beam search that widens whenever it gets stuck, and return the answer."""
         return self._answered(self._probe)
 
     def exact_answer(self) -> Answer[Refuted]:
@@ -307,10 +310,10 @@ class _Run:
         return self._shown or self._refuted()
 
     def _probe(self) -> int:
-        """Search with few configurations; return ``FINISHED``, or ``STUCK`` for a proven violation.
+        """Run the beam search; return ``FINISHED``, or ``STUCK`` for a proven violation.
 
-        A stuck search restarts from a recent snapshot and keeps more configurations.  If that does
-        not help, it restarts from the last snapshot before any configuration was dropped.
+        A dead end proves nothing if configurations were dropped on the way. The search then retries
+        from a recent checkpoint with a wider beam, and as a last resort calls ``_thoroughly``.
         """
         width, attempts, farthest, apart = _FIRST_WIDTH, 0, 0, _EVENTS_BETWEEN
         while True:
@@ -341,10 +344,10 @@ class _Run:
             self._restore(self._snapshots[-min(_FARTHER ** (attempts - 1), len(self._snapshots))])
 
     def _thoroughly(self, width: int) -> int:
-        """Search again, with ever more configurations, until the result is certain.
+        """Search again, with an ever wider beam, until the result is certain.
 
-        Each attempt starts at the last snapshot before any configuration was dropped. ``STUCK`` is
-        returned only if the attempt dropped none.
+        Each attempt starts at the last checkpoint that still had all configurations. Return
+        ``FINISHED`` if there is a linearization, or ``STUCK`` for a proven violation.
         """
         while True:
             width = width * _WIDER if 0 < width * _WIDER <= self._budget.states_max else 0
@@ -356,8 +359,8 @@ class _Run:
     def _counted(self, whole: Operations) -> Refuted | None:
         """Return a proof that some value appeared more often than it was written, or None.
 
-        A search would take too long: it would have to try all ways to use up indeterminate
-        operations.
+        A search would take too long: it would try every way of choosing which indeterminate write
+        produced which value.
         """
         short = overdrawn(whole) if self._layout.lanes else None
         if short is None:
@@ -372,10 +375,11 @@ class _Run:
         )
 
     def _refuted_nearby(self, whole: Operations, row: int) -> Refuted | None:
-        """Return a proof that the ops around the return of op ``row`` are impossible, or None.
+        """Look for a violation in short excerpts of the history; return its proof, or None.
 
-        If look-ahead is off, the stretch ends with that return.  The search has explained all
-        earlier returns, so this one is then the first impossible answer.
+        The excerpts surround the completion of the op with index ``row``, where the search is
+        stuck. Unless ``foresees`` is set, they end there, so that the op is the first impossible
+        answer.
         """
         for size in _NEARBY_SIZES:
             rows, part = stretch(whole, row, size, beyond=size if self.foresees else 0)
@@ -392,7 +396,7 @@ class _Run:
     def _advance(self, width: int, until: int) -> int:
         """Run the kernel up to event ``until`` (-1: the end); return its status code.
 
-        Give it more memory or model steps whenever it asks. ``width`` is as in ``kernel.advance``.
+        Enlarge arrays or ask the model as the kernel requires. ``width`` is the beam width, or 0.
         """
         while True:
             status = kernel.advance(
@@ -432,7 +436,7 @@ class _Run:
     # -- going back
 
     def _remember(self) -> None:
-        """Take a snapshot before the current event, and forget those that it makes useless."""
+        """Take a checkpoint before the current event, and discard obsolete checkpoints."""
         event = int(self._memory.scalars[EVENT])
         while self._snapshots and self._snapshots[-1].event >= event:
             self._snapshots.pop()
@@ -503,7 +507,7 @@ class _Run:
         )
 
     def _learn_steps(self) -> None:
-        assert self._step is not None, "only tables have steps to learn"
+        assert self._step is not None, "a step is missing, but there is no model to ask"
         self._memory = with_steps(self._memory, self._layout.problem.need.size, self._step)
 
     # -- answers
@@ -576,7 +580,7 @@ def _new_memory(row_words: int, layout: Layout, traced: bool) -> Memory:
 
 
 def _with_rows(memory: Memory, rows: int) -> Memory:
-    """Return ``memory`` with its frontier and pool replaced by empty ones of ``rows`` rows."""
+    """Return ``memory`` with new, empty arrays that have room for ``rows`` configurations."""
     size = 1
     while size < 2 * rows:
         size *= 2

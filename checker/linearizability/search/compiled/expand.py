@@ -1,7 +1,8 @@
 """Compute the successors of a row (a configuration) by linearizing one more operation.
 
-The package's docstring shows a row; rules are numbered as in ``kernel.py``.  Numba does not
-notice changes in this file: see ``rows.py``.
+The package's docstring shows the layout of a row. "Rule 6" and the like are the pruning rules
+listed in ``kernel.py``. Editing this file does not invalidate numba's cache of compiled kernels:
+see ``rows.py``.
 """
 
 from __future__ import annotations
@@ -34,9 +35,10 @@ from hearsay.histories.columns import Int64s
 
 @bare_inner_jit
 def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
-    """Return whether ``row`` has linearized the predecessor (``Problem.after``) of a slot's op.
+    """Return whether the order of its process allows the op in ``slot`` to take effect next.
 
-    The result is also true if the op has no such predecessor.
+    It does unless the process's previous op (``Problem.after``) has not yet taken effect in the
+    configuration ``row``. A *slot* is the bit position of an op in flight.
     """
     before = np.int64(problem.after[window.slot_op[slot]])
     return before < 0 or is_linearized(problem, window, before, row)
@@ -44,7 +46,7 @@ def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
 
 @bare_inner_jit
 def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> bool:
-    """Return whether the row has linearized this op, which must have been invoked."""
+    """Return whether ``op``, already invoked, has taken effect in the configuration ``row``."""
     slot = problem.slot[op]
     if window.slot_op[slot] != op:  # It has returned, so every row has linearized it.
         return True
@@ -56,7 +58,10 @@ def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> boo
 
 @bare_inner_jit
 def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: Int64s) -> None:
-    """Linearize every pending observer whose answer fits the state of the row (rule 2)."""
+    """Linearize every waiting read-only op whose answer fits the configuration ``row``.
+
+    This is rule 2 in ``search/search.py``.
+    """
     words = window.masks.shape[1]
     again = True
     while again:
@@ -79,7 +84,7 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
 
 @bare_inner_jit
 def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
-    """Return whether some open op that ``row`` has not linearized yet writes ``value``."""
+    """Return whether an op in flight can still write ``value`` in the configuration ``row``."""
     words = window.masks.shape[1]
     for word in range(words):
         left = window.masks[MUTATORS, word] & ~row[1 + word]
@@ -99,7 +104,11 @@ def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool
 
 @bare_inner_jit
 def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
-    """Return whether an op needs the overwritten value ``left`` but cannot get it (rule 8)."""
+    """Return whether the configuration ``row`` is doomed because it has overwritten a value.
+
+    ``left`` is that value. The result is true if some op still has to see it, and no op can write
+    it again in time (rule 8 in ``kernel.py``).
+    """
     # ``in_time <= installed`` means that no further installer of the value is invoked before the op
     # returns, so the op depends on those invoked so far.
     installed = window.installed[left]
@@ -117,7 +126,10 @@ def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
 
 @bare_inner_jit
 def _hide(problem: Problem, window: Window, row: Int64s) -> None:
-    """Linearize the open writes that nobody reads, just before they are overwritten (rule 7)."""
+    """Linearize the writes in flight that nobody reads, just before they are overwritten.
+
+    This is rule 7 in ``kernel.py``.
+    """
     for word in range(window.masks.shape[1]):
         hidden = window.masks[HIDING, word] & ~row[1 + word]
         if window.masks[TIED, word] & hidden:
@@ -132,10 +144,13 @@ def _hide(problem: Problem, window: Window, row: Int64s) -> None:
 
 @bare_inner_jit
 def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s) -> int:
-    """Append the ops that row ``new`` has linearized since row ``old`` to the list at ``trail``.
+    """Record the ops that took effect between the configurations ``old`` and ``new``.
 
-    Return the list's new last entry. ``first`` is the word offset of the bitmask to compare. The
-    ops are added in the order of invocation, which keeps the order of every process.
+    They are appended to a linearization, a linked list whose last entry has the index ``trail``.
+    Return the index of its new last entry. The ops are added in the order of invocation, which
+    keeps the order of every process.
+
+    ``first`` selects the ops: it is the word at which the bits of mutators, or of observers, begin.
     """
     last = -1
     while True:
@@ -165,10 +180,10 @@ def _arrive(
     wave_op: int,
     traced: bool,
 ) -> bool:
-    """Add the result of applying ``op`` to row ``source``; return false if the pool is full.
+    """Finish a new configuration and add it to ``memory.pool``; return false if that is full.
 
-    The caller has built the new row in ``scratch[0]``. This function sets its state to ``after``
-    and linearizes the observers that fit that state.
+    The caller has built it in ``memory.scratch[0]``, by applying ``op`` to ``memory.pool[source]``.
+    This function sets its state to ``after``, and linearizes the read-only ops that fit that state.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]
@@ -202,9 +217,10 @@ def _arrive(
 def expand(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
 ) -> bool:
-    """Add to the pool each row that extends row ``at`` by one op; return false if out of room.
+    """Extend the configuration ``memory.pool[at]`` by one op, in every possible way.
 
-    ``wave_op`` is the op whose return is being processed.
+    Add the results to ``memory.pool``, and return false if that is full. ``wave_op`` is the op
+    whose completion is being processed.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]
@@ -238,7 +254,11 @@ def expand(
 
 @bare_inner_jit
 def _goes_first(window: Window, row: Int64s, slot: int) -> bool:
-    """Return whether rule 6 lets the op in ``slot`` come next: no equal op left returns earlier."""
+    """Return whether the op in ``slot`` may come next among the waiting ops of its kind.
+
+    Among ops with the same call and answer, the first to complete goes first (``kernel.py``, rule
+    6).
+    """
     for word in range(window.masks.shape[1]):
         if window.better[slot, word] & ~row[1 + word]:
             return False
@@ -249,7 +269,10 @@ def _goes_first(window: Window, row: Int64s, slot: int) -> bool:
 def _expand_lanes(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
 ) -> bool:
-    """Extend row ``at`` by each indeterminate op that fits; return false if the pool is full."""
+    """Extend the configuration ``memory.pool[at]`` by each indeterminate op that fits.
+
+    Add the results to ``memory.pool``, and return false if that is full.
+    """
     words = window.masks.shape[1]
     row = memory.scratch[0]
     for lane in range(window.lane_op.size):
@@ -288,9 +311,10 @@ def _expand_lanes(
 def _has_answered(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, op: int, after: int
 ) -> bool:
-    """Return whether an open answered op with the same call as ``op`` also leads to ``after``.
+    """Return whether an answered op can do the job of the indeterminate ``op``.
 
-    If so, the answered op goes first, and the indeterminate ``op`` is not used (rule 6).
+    It must have the same call, be able to come next in the configuration ``memory.pool[at]``, and
+    lead to the same state, ``after``. The answered op is then preferred (rule 6 in ``kernel.py``).
     """
     row = memory.pool[at]
     for word in range(window.masks.shape[1]):

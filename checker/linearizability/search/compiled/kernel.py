@@ -1,19 +1,20 @@
-"""Go through the events of a history, and keep the rows that explain them.
+"""Go through the events of a history, and keep the configurations that explain them.
 
-The package's docstring shows a row and an example.  Rules 1 to 5 are those of the search in
-Python (``hearsay.checker.linearizability.search.search``); these are added:
+Each configuration is stored as a *row* of words; the package's docstring has a picture and an
+example. Pruning rules keep their number small. Rules 1 to 5 are those of the search in Python
+(``hearsay.checker.linearizability.search.search``); these are added:
 
 6. If open operations have the same effect, the one that returns first is linearized first, and an
    answered one before an indeterminate one.
 7. An answered write whose value no op can have read is *hidden*: it is linearized right before the
    next *blind* operation, one that replaces the value whatever it was.
-8. A value is not replaced while someone needs it and nothing can install it again.
+8. A value is not overwritten if some op still has to see it and no op can write it again.
 9. An indeterminate write can do anything that an indeterminate compare-and-set to the same value
    can.  So a row in which the write is still unused is at least as good as one in which the
    compare-and-set is.
 
-The kernel can be left and entered again at any row: it keeps everything in arrays, and expanding a
-row twice changes nothing.
+The kernel can pause between any two rows and resume later: it keeps all its state in arrays, and
+expanding a row twice does no harm.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ from hearsay.checker.linearizability.search.compiled.rows import bit_of, copy, i
 
 @bare_inner_jit
 def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
-    """Note in the window that the op was invoked."""
+    """Add a newly invoked op to ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
     if mode == REGISTER:
         kind = problem.kind[op]
@@ -106,10 +107,11 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
 
 @bare_inner_jit
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
-    """Update ``window.lane_writer`` for the newly occupied ``lane`` (rule 9).
+    """Update ``window.lane_writer`` for a new lane (a group of equal indeterminate ops).
 
-    A lane of writes can stand in for any lane whose ops write the same value. Ops that must follow
-    another op of their process are excluded.
+    That array links each lane to a lane of plain writes that store the same value. An unused write
+    can do whatever an unused compare-and-set to that value can, which lets the search drop more
+    configurations (rule 9 above). Ops that must follow another op of their process are excluded.
     """
     op = window.lane_op[lane]
     if problem.after[op] >= 0:
@@ -129,7 +131,7 @@ def _find_writers(problem: Problem, window: Window, lane: int) -> None:
 
 @bare_inner_jit
 def _close(problem: Problem, window: Window, op: int) -> None:
-    """Note in the window that the op returned."""
+    """Remove a completed op from ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
     window.slot_op[slot] = -1
     word, keep = slot >> 6, ~bit_of(slot)
@@ -145,9 +147,10 @@ def _close(problem: Problem, window: Window, op: int) -> None:
 def _invoke(
     mode: int, problem: Problem, window: Window, memory: Memory, op: int, traced: bool
 ) -> int:
-    """Add the op to the window; if it is an observer, linearize it in all rows where it fits.
+    """Handle the invocation of ``op``; if it is read-only, linearize it wherever it fits already.
 
-    Return ``FINISHED`` on success, else ``TRAILS_FULL`` or ``STEPS_MISSING``.
+    Return ``FINISHED`` on success. Otherwise nothing was done, and the caller must first make room
+    for recording linearizations (``TRAILS_FULL``) or ask the model (``STEPS_MISSING``).
     """
     scalars = memory.scalars
     observer = problem.certain[op] and problem.observer[op]
@@ -180,7 +183,7 @@ def _invoke(
 
 @bare_inner_jit
 def _free(window: Window, lane: int) -> None:
-    """Note in the window that the lane is free."""
+    """Remove a lane (a group of equal indeterminate ops) from the record of the ops in flight."""
     window.lane_op[lane] = -1
     window.lane_count[lane] = 0
     for other in range(window.lane_writer.size):
@@ -190,7 +193,10 @@ def _free(window: Window, lane: int) -> None:
 
 @bare_inner_jit
 def _expire(window: Window, memory: Memory, lane: int) -> None:
-    """Free a lane whose ops can no longer affect any answer, and zero its count in every row."""
+    """Forget a lane (a group of equal indeterminate ops) that can no longer affect any answer.
+
+    Each configuration counts how many of these ops took effect. Reset that counter for reuse.
+    """
     _free(window, lane)
     place = 1 + 2 * window.masks.shape[1] + (lane >> 2)
     keep = ~(np.int64(0xFFFF) << np.int64(LANE_BITS * (lane & 3)))
@@ -200,7 +206,10 @@ def _expire(window: Window, memory: Memory, lane: int) -> None:
 
 @bare_inner_jit
 def _seed(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
-    """Copy the frontier into the pool as ``op`` returns; return false if the pool is full."""
+    """Begin to handle the completion of ``op``: copy the current configurations to the work list.
+
+    The work list is ``memory.pool``. Return false if it is full.
+    """
     scalars = memory.scalars
     if not scalars[IN_WAVE]:
         scalars[IN_WAVE] = 1
@@ -226,7 +235,7 @@ def _seed(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
 
 @bare_inner_jit
 def _is_done(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
-    """Return whether all rows of the frontier have linearized the op."""
+    """Return whether ``op`` has taken effect in all current configurations."""
     for at in range(memory.scalars[ROWS]):
         if not is_linearized(problem, window, op, memory.frontier[at]):
             return False
@@ -244,10 +253,10 @@ def _linearize(
     limit: int,
     traced: bool,
 ) -> int:
-    """Extend the frontier's rows in all ways until they have linearized the returning ``op``.
+    """Handle the completion of ``op``: extend each configuration in all ways until it includes it.
 
-    The results become the new frontier. Return ``FINISHED`` on success, ``STUCK`` if there are no
-    results, or another status code if the kernel must stop early.
+    The results replace the current configurations. Return ``FINISHED`` on success, ``STUCK`` if
+    there are no results, or another status code if the kernel must stop early.
     """
     scalars = memory.scalars
     if not _seed(problem, window, memory, op):
@@ -286,7 +295,10 @@ def _linearize(
 
 @bare_inner_jit
 def _strike_out(problem: Problem, memory: Memory, op: int) -> None:
-    """Clear the bit of an op that all rows have linearized.  Distinct rows stay distinct."""
+    """Free the bit of a completed op that has already taken effect in every configuration.
+
+    Distinct configurations stay distinct, so there are no duplicates to remove.
+    """
     place, keep = 1 + (problem.slot[op] >> 6), ~bit_of(problem.slot[op])
     for at in range(memory.scalars[ROWS]):
         memory.frontier[at, place] &= keep
@@ -306,10 +318,11 @@ def advance(
     """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
     Args:
-        width: At each return, stop looking once this many configurations are found; 0: find all.
+        width: The beam width. When an op completes, stop once this many configurations explain its
+            answer; 0 means find all.
         work: Pause after making this many configurations.
         until: Pause before the event with this number.
-        traced: If true, record the linearization of each row.
+        traced: If true, record the linearization that leads to each configuration.
     """
     scalars = memory.scalars
     limit = scalars[EXPLORED] + work

@@ -1,7 +1,9 @@
 """Turn encoded operations into the events that the kernel goes through.
 
-Everything that depends only on time is computed here once, in O(n log n): the numbers of events,
-slots and lanes, which values are still needed, and what can still install them.
+Everything that depends only on time is computed here once, in O(n log n). Events are numbered. Each
+answered op gets a *slot* (a bit position in a configuration), and each group of equal indeterminate
+ops a *lane* (a counter). For a register, tables say when each value still has to be seen and can
+still be written.
 """
 
 from __future__ import annotations
@@ -28,9 +30,11 @@ from hearsay.histories.op import FOREVER
 _NEVER: Final = 2**31 - 1
 """The number of an event that never comes."""
 _EARLY_MAX: Final = 8
-"""The most answered mutators that ``stretch`` marks as ``early``; if more, all are indeterminate.
+"""The limit on writes that are tried both before and within an excerpt of the history.
 
-Each early op doubles the configurations, as it is tried both before and within the stretch.
+This concerns answered writes and compare-and-sets that are in flight when the excerpt begins (see
+``stretch``). Each doubles the configurations. If there are more, they are all treated as
+indeterminate instead.
 """
 
 
@@ -38,8 +42,9 @@ Each early op doubles the configurations, as it is tried both before and within 
 class KnownSteps:
     """A model's precomputed state transitions, as a table from keys to next states.
 
-    A key is ``state * number of kinds + kind``, where ops with the same call and answer are of one
-    kind. ``keys[i]`` leads to the state ``values[i]``, and any other key to ``otherwise``.
+    Ops with the same call and answer are of one *kind*. The key of a state and a kind is ``state *
+    number_of_kinds + kind``. ``values[i]`` is the next state for ``keys[i]``, and ``otherwise`` is
+    the next state for all keys that are not listed.
     """
 
     keys: Int64s
@@ -51,11 +56,16 @@ class KnownSteps:
 class Operations:
     """The operations of one object that did not fail, as arrays, ascending by invocation.
 
-    Ops with the same call and answer are of one ``kind``. ``need``, ``put`` and ``asks`` have an
-    entry per kind, see ``Problem``. The other arrays have one per op; an op's *row* is its index in
-    them. ``part`` has each op's object number if several objects are judged together. ``early``
-    marks ops that may have happened before all others. A register's values are numbered from 0 to
-    ``values - 1``. ``steps`` has precomputed state transitions, if any.
+    An op's *row* is its index in the arrays that have one entry per op.
+
+    Attributes:
+        kind: A number shared by ops with the same call and answer.
+        need, put, asks: Arrays with one entry per kind instead of per op: see ``Problem``.
+        early: True for an op that was in flight when this excerpt of a history began, and so may
+            have taken effect before it.
+        values: The number of distinct values of a register, which are numbered from 0.
+        steps: The precomputed state transitions, if any.
+        part: Each op's object number, if several objects are judged together.
     """
 
     mode: int
@@ -107,12 +117,13 @@ class Layout:
 
 
 def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[Int64s, Operations]:
-    """Return the rows and ops of a *stretch*: a time interval around the return of op ``last``.
+    """Cut a *stretch*, a short excerpt, out of the history; return its op indices and its ops.
 
-    The stretch begins with the last ``size`` ops invoked before that return, and ends ``beyond``
-    returns after it. An op that was open when the stretch began may have happened before the
-    stretch; one that is still open at the end counts as indeterminate. If the stretch has no
-    linearization from any initial value, the whole history has none.
+    It surrounds the completion of the op with index ``last``. ``size`` is the number of invocations
+    to include before that completion, and ``beyond`` the number of completions after it. An op that
+    was open when the stretch began may have happened before the stretch; one that is still open at
+    the end counts as indeterminate. If the stretch has no linearization from any initial value, the
+    whole history has none.
     """
     middle = operations.completed[last]
     returns = np.sort(operations.completed[operations.completed != FOREVER])
@@ -169,13 +180,12 @@ def one_after_another(operations: Operations, rows: Int64s, objects: Int64s) -> 
 
 
 def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
-    """Convert the operations to the events, slots and lanes that the breadth-first kernel reads.
+    """Convert the operations to the arrays that the breadth-first kernel reads.
 
     Args:
         operations: The history of one object, as numbers.
-        look_ahead: If true, drop configurations of a register that cannot explain what is still to
-            come. Without it, the search gets stuck at the first completion that nothing explains;
-            with it, perhaps earlier.
+        look_ahead: If true, drop configurations of a register that contradict later answers. The
+            search may then report a violation at a completion before the first impossible answer.
     """
     certain = operations.completed != FOREVER
     rows = np.flatnonzero(certain | (operations.observer == 0))
@@ -223,7 +233,7 @@ def lay_out_guess(operations: Operations) -> Guess:
 
 
 def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
-    """Return for each op the last event at which another op may see its effect, shape (n,)."""
+    """Return for each op the number of the last event at which its effect could be observed."""
     if part.mode != REGISTER:
         return np.full(part.kind.size, _NEVER, dtype=np.int32)
     until = _seen_until(part, invoked_at, returned_at)
@@ -248,9 +258,10 @@ def _events(part: Operations) -> tuple[Int32s, Int32s]:
 def _number_events(
     invoked: Int64s, completed: Int64s, order: Int64s, invoked_at: Int32s, returned_at: Int32s
 ) -> None:
-    """Number all invocations and returns in time order, in ``invoked_at`` and ``returned_at``.
+    """Number all invocations and completions in time order.
 
-    ``order`` lists the answered ops in order of return.
+    The numbers are written to the output arrays ``invoked_at`` and ``returned_at``. ``order`` lists
+    the answered ops in order of completion.
     """
     begun = 0
     for ended in range(order.size):
@@ -264,7 +275,7 @@ def _number_events(
 
 
 def _after(part: Operations) -> Int32s:
-    """Return for each op the previous op of its process if that ended just as it began, else -1."""
+    """Return for each op its process's previous op, or -1 if any time passed between the two."""
     after = np.full(part.process.size, -1, dtype=np.int32)
     order = np.argsort(part.process, kind="stable")
     earlier, later = order[:-1], order[1:]
@@ -323,9 +334,10 @@ def _assembled(
 
 
 def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
-    """Return the last event at which each value may matter to an answered op, shape (values + 1,).
+    """Return for each register value the number of the last event at which an op may need it.
 
-    An indeterminate compare-and-set from x to y makes x matter for as long as y does.
+    That is the last completion of an op that saw the value. An indeterminate compare-and-set from x
+    to y may need x for as long as y is needed. An extra last entry, -1, serves the index ``ANY``.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     until = np.full(part.values + 1, -1, dtype=np.int32)
@@ -348,11 +360,11 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
 def _groups(
     certain: UInt8s, kind: Int32s, after: Int32s, until: Int32s
 ) -> tuple[Int32s, Int32s, Int32s, Int32s]:
-    """Group the indeterminate ops by ``kind``; each group will share a lane.
+    """Group the indeterminate ops by ``kind``, so that the search can count them per group.
 
     Return four arrays: the group of each op; each group's offset in the third array; the members of
-    all groups; and the last event at which each group can matter. An op that must follow another op
-    of its process is a group of its own.
+    all groups; and the last event at which each group's effect could be observed. An op that must
+    follow another op of its process is a group of its own.
     """
     current: dict[int, int] = {}
     groups: list[list[int]] = []
@@ -376,7 +388,10 @@ def _groups(
 def _allocated(
     invoked_at: Int32s, returned_at: Int32s, certain: UInt8s, group: Int32s, expiry: Int32s
 ) -> tuple[UInt8s, Int32s, Int32s, Int32s]:
-    """Assign each answered op a slot and each group of indeterminate ops a lane, reusing both.
+    """Decide where a configuration keeps track of each op, and list the events of the search.
+
+    An answered op gets a *slot* (a bit position), and a group of indeterminate ops a *lane* (a
+    counter). Both are reused. The events are invocations, completions, and the freeing of lanes.
 
     Return four arrays: the type of each event, the op of each event, the slot or lane of each op,
     and the pair (number of slots, number of lanes).
@@ -412,10 +427,10 @@ def _allocate(
     lane_of: Int32s,
     sizes: Int32s,
 ) -> int:
-    """Assign each op a slot or lane, and list the events, including the expiry of lanes.
+    """Run the compiled loop of ``_allocated``, and return the number of events.
 
-    The last five arguments receive the results; the number of events is returned.  ``base`` has the
-    op of each event, with its bits inverted (``~op``) where it returns.
+    The last five arguments receive the results. ``base`` lists the ops in the order of their
+    events: ``op`` for an invocation, and ``~op`` for a completion.
     """
     count, ended = 0, 0
     for at in range(base.size):
@@ -445,7 +460,7 @@ def _allocate(
 
 @inner_jit
 def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
-    """Reserve and return the lowest free slot or lane; keep the peak count in ``sizes[which]``."""
+    """Reserve and return the lowest free index of ``used``; ``sizes[which]`` tracks the peak."""
     free = 0
     while used[free]:
         free += 1
@@ -457,9 +472,10 @@ def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
 def _look_ahead(
     part: Operations, certain: UInt8s, event_type: UInt8s, event_op: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
-    """Compute the tables that tell if a value can be written again in time (``kernel.py``, rule 8).
+    """Compute the tables that tell whether an overwritten value can return before it must be seen.
 
-    They are ``in_time``, ``needer_from`` and ``least_in_time`` of ``Problem``.
+    They are ``in_time``, ``needer_from`` and ``least_in_time`` of ``Problem``, and serve rule 8 in
+    ``kernel.py``.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     need[certain == 0] = ANY
@@ -481,9 +497,10 @@ def _foresee(
     in_time: Int32s,
     least: Int32s,
 ) -> None:
-    """Count, for each op that needs a value, the writes of that value invoked before it returns.
+    """Count, for each op that saw a value, the writes of that value invoked before it completed.
 
-    The counts go to ``in_time``.  ``least`` receives ``Problem.least_in_time``.
+    The counts go to ``in_time``. For each such op, ``least`` receives the minimum count among it
+    and the later ops that saw the same value.
     """
     installed = np.zeros(needer_from.size, dtype=np.int32)
     for at in range(event_type.size):
@@ -510,7 +527,7 @@ def _hiding(
     invoked_at: Int32s,
     returned_at: Int32s,
 ) -> UInt8s:
-    """Return for each op whether it is an answered plain write whose value no op can have seen.
+    """Return for each op whether it is an answered write (not a cas) that no op can have seen.
 
     To see the value, an op must return after the write was invoked, and must be invoked before the
     value was certainly overwritten.
@@ -532,10 +549,11 @@ def _hide(
     values: int,
     hides: UInt8s,
 ) -> None:
-    """Mark in ``hides`` the answered plain writes whose value no op can have seen.
+    """Mark in ``hides`` the answered writes (not compare-and-sets) that no op can have seen.
 
-    A write is certainly overwritten once a second write, invoked after the first returned, has
-    returned too. Writes reach that point in the order of their returns, so they wait in a queue.
+    A write A is certainly overwritten once a write that began after A ended has ended too. Until
+    then, A waits in the queue ``waiting``. When it leaves the queue, it is marked unless some op
+    invoked so far saw its value and ended after A began.
     """
     needed_until = np.full(values + 1, -1, dtype=np.int32)
     waiting = np.empty(need.size, dtype=np.int32)

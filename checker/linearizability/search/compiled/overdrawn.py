@@ -1,11 +1,12 @@
 """Prove by counting that a value appeared more often than operations can have installed it.
 
-A search would have to try all ways to use up indeterminate operations; counting them takes no
-time.  An operation that found a value shows that this value, and no other, was there at some
-moment of its interval.  Suppose that successive operations found another value, then v, another
-value, v again, and so on.  Then v was installed again before each operation that found it, each
-time by a different installer.  None of these installers returned before the sequence began, and
-none began after it ended.
+Suppose that reads, one after the other, saw 1, 2, 1, 2, 1, 2. Then the register changed to 2 three
+times, and each change needs its own write of 2. Only writes that overlap this period count: they
+must not have ended before the first read began, or begun after the last read ended. If there are
+fewer than three, the history is not linearizable.
+
+Counting takes no time, whereas a search would try every way of choosing among the indeterminate
+writes.
 """
 
 from __future__ import annotations
@@ -28,14 +29,15 @@ _BEFORE_ALL: Final = -(2**63)
 
 @dataclass(frozen=True, slots=True)
 class Overdrawn:
-    """A proof that the register changed to some value more often than that value was written.
+    """A proof that the register changed to some value v more often than v was written.
+
+    Ops are given by their indices in ``Operations``.
 
     Attributes:
-        others: One row per change: an op that saw another value before it; ``NOBODY`` stands for
-            the initial value.
-        seers: One row per change: an op that saw the value after it.
-        bringers: The rows of all ops that may have written the value; there are fewer of them than
-            changes.
+        others: One op before each change, which saw a different value; ``NOBODY`` stands
+            for the initial value.
+        seers: One op after each change, which saw v.
+        bringers: All ops that may have written v; there are fewer of them than changes.
     """
 
     others: tuple[int, ...]
@@ -66,7 +68,7 @@ def overdrawn(operations: Operations) -> Overdrawn | None:
 
 
 def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
-    """Group the rows where ``wanted`` is true by their entry in ``values``, in ascending order."""
+    """Map each entry of ``values`` to its ascending indices, where ``wanted`` is true."""
     rows = np.flatnonzero(wanted)
     order = rows[np.argsort(values[rows], kind="stable")]
     numbers, first = np.unique(values[order], return_index=True)
@@ -77,7 +79,10 @@ def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
 
 
 class _Seers:
-    """An index of ops that saw a value, to find the first to end among those begun after a time."""
+    """An index of ops that saw a value, for finding the next such op after a given time.
+
+    "Next" means the op that ends first, out of all that began after that time.
+    """
 
     def __init__(self, operations: Operations, need: Int64s, rows: Int64s) -> None:
         self._found = dict(zip(rows.tolist(), need[rows].tolist(), strict=True))
@@ -85,8 +90,8 @@ class _Seers:
         ended: list[int] = operations.completed[rows].tolist()
         self._ended: dict[int, int] = dict(zip(rows.tolist(), ended, strict=True))
         self._first: list[tuple[int, int]] = []
-        """Two ops for each suffix of ``rows``: the op that ends first, and the op that ends first
-        among those that found a different value than it did."""
+        """Entry i is a pair (A, B) chosen from the ops ``rows[i:]``.  A is the op that ends first.
+        B is the first to end among those that saw a different value than A."""
         first = second = NOBODY
         for row in reversed(self._found):
             if self._ends_before(row, first):
@@ -105,9 +110,10 @@ class _Seers:
         return self._ended[row]
 
     def next(self, after: int, *, but: int = ANY) -> int:
-        """Return the row of the first op to end among those begun after ``after``, or ``NOBODY``.
+        """Return the index of the op that ends first, out of those that began after a given time.
 
-        Operations that found the value ``but`` are skipped.
+        ``after`` is that time. ``but`` is a value to exclude: ops that saw it are skipped. Return
+        ``NOBODY`` if there is no such op.
         """
         at = bisect_right(self._began, after)
         if at == len(self._began):
@@ -117,10 +123,15 @@ class _Seers:
 
 
 def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]:
-    """Return a pair of rows for each time that the register provably changed to ``value``.
+    """Return a pair of op indices for each time that the register provably changed to ``value``.
 
-    A pair is an op that saw another value (``NOBODY`` in the first pair), and a later op that saw
-    ``value``. ``mine`` indexes the ops that saw ``value``, ``everybody`` those that saw any value.
+    The first op of a pair saw a different value, and the second saw ``value`` afterwards. The first
+    pair has no first op, and holds ``NOBODY`` instead.
+
+    Args:
+        value: The value whose appearances are counted.
+        mine: The ops that saw this value.
+        everybody: The ops that saw any value.
     """
     times = [(NOBODY, mine.next(_BEFORE_ALL))]
     while True:
@@ -134,10 +145,10 @@ def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]
 def _short(
     operations: Operations, times: Sequence[tuple[int, int]], bringers: Int64s
 ) -> Overdrawn | None:
-    """Find a period in which the register changed to a value more often than it was written.
+    """Find a period in which one value appeared more often than ops can have written it.
 
-    Return the proof, or None. ``times`` lists the changes to the value, as ``_times`` returns them.
-    ``bringers`` has the rows of the operations that can write the value.
+    Return the proof, or None. ``times`` lists the appearances of that value, as ``_times`` returns
+    them. ``bringers`` has the indices of the ops that can write it.
     """
     began: list[int] = operations.invoked[bringers].tolist()
     ended: list[int] = np.sort(operations.completed[bringers]).tolist()

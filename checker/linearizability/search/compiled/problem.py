@@ -16,15 +16,20 @@ COUNTER: Final = 1
 TABLE: Final = 2
 """Values of ``mode``, the three ways in which operations change the state: see ``rows.step``."""
 
+# The types of events.
 INVOKE: Final = 0
 RETURN: Final = 1
 EXPIRE: Final = 2
-"""Types of events. ``EXPIRE`` frees a lane once its operations can no longer affect an answer."""
+"""The event at which a group of equal indeterminate ops can no longer affect any answer."""
 
 LANE_BITS: Final = 16
 LANES_PER_WORD: Final = 4
 LANE_MEMBERS_MAX: Final = 2**15 - 1
-"""The most ops per lane: its counter has 15 bits, as ``rows._covers`` uses the 16th as a guard."""
+"""The most indeterminate ops that can share one 16-bit counter (a *lane*) in a configuration.
+
+The top bit stays 0, so that ``rows._covers`` can subtract four counters at once without a borrow
+spilling from one into the next.
+"""
 
 
 class Problem(NamedTuple):
@@ -34,7 +39,7 @@ class Problem(NamedTuple):
     operation that puts it there, a *needer* an answered one that must find it.
 
     Per event, in the order of time:
-        event_type, event_op: The type and the op, or for ``EXPIRE`` the lane.
+        event_type, event_op: The event's type and its op.  An ``EXPIRE`` event has a lane instead.
     Per op:
         kind: A number shared by ops with the same call and answer.
         certain: True if it was answered.
@@ -44,7 +49,8 @@ class Problem(NamedTuple):
         after: The previous op of its process if that ended just as this one began, else -1.
         followed: True if another op has it as ``after``.
         hides: True if it is a write whose value no op can have found (rule 7 in ``kernel.py``).
-        in_time: The number of installers invoked before it returns, for the value that it needs.
+        in_time: If the op must find the value v, the number of installers of v that are invoked
+            before the op returns.
         group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
@@ -83,14 +89,19 @@ class Problem(NamedTuple):
 class Window(NamedTuple):
     """The operations that are open at the current event.
 
+    Each answered op has a *slot*, its bit position in a configuration.  Indeterminate ops with
+    equal calls share a *lane*, a counter in a configuration.
+
     Per slot:
         slot_op: The op, or -1.
-        better: A bit set of the slots whose ops have the same kind and return earlier (rule 6).
-    masks: Four bit sets of slots: see ``MUTATORS`` and the names after it.
+        better: A bit set of the slots whose ops have the same call and answer, but complete
+            earlier. Those ops are linearized first (rule 6 in ``kernel.py``).
+    masks: Four bit sets of slots, at the indices ``MUTATORS``, ``OBSERVERS``, ``HIDING``, ``TIED``.
     Per lane:
         lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
         lane_count: The number of the lane's ops that were invoked so far.
-        lane_writer: The lane (perhaps this one) of writes that install the same value, or -1.
+        lane_writer: A lane (perhaps this one) of plain writes that store the same value as this
+            lane's ops, or -1.
         slack: Scratch space for ``rows._makes_up``.
     Per value, only for ``REGISTER``:
         installed: The number of ops invoked so far that write the value.
@@ -109,25 +120,26 @@ class Window(NamedTuple):
 
 
 MUTATORS: Final = 0
+"""The index in ``Window.masks`` of the open ops that may change the state."""
 OBSERVERS: Final = 1
+"""The index in ``Window.masks`` of the open ops that are read-only."""
 HIDING: Final = 2
+"""The index in ``Window.masks`` of the open writes whose value no op can have seen."""
 TIED: Final = 3
-"""Rows of ``Window.masks``, each a bitmask of slots.
-
-They mark open mutators, open observers, ops with ``Problem.hides``, and ops with a predecessor in
-``Problem.after``.
-"""
+"""The index in ``Window.masks`` of the ops that began just as their process's last op ended."""
 
 
 class Memory(NamedTuple):
     """The state of the breadth-first search, in arrays, so that the kernel can pause and resume.
 
     ``frontier`` has the configurations that explain the events so far, one row each; the package's
-    docstring shows a row. ``pool`` has the configurations made at the current return, and
-    ``pool_flag`` the status of each. The pool is indexed by a chained hash table, keyed by state
-    and ``done`` bits: ``heads`` has the first row of each bucket, and ``pool_next`` links the rest.
-    A bucket counts as empty unless its entry in ``stamps`` is the number of the current return, so
-    the table never needs clearing.
+    docstring shows a row. ``pool`` has the configurations made while handling the current op's
+    completion, and ``pool_flag`` the status of each.
+
+    The pool is indexed by a chained hash table, keyed by a configuration's state and linearized
+    mutators. ``heads`` has the first row of each bucket, and ``pool_next`` links the rest. Each
+    completion gets a new stamp. A bucket counts as empty unless its entry in ``stamps`` is the
+    current stamp, so the table never needs clearing.
 
     A traced search records each row's linearization (its *order*) as a linked list;
     ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)
@@ -155,7 +167,7 @@ class Memory(NamedTuple):
 
 
 class Guess(NamedTuple):
-    """The history for the depth-first search, whose kernel only reads it.
+    """The history as read-only arrays for the depth-first search, which guesses a linearization.
 
     Per answered op, in the order of invocation:
         begun, ended: The events at which it is invoked and returns.
@@ -163,11 +175,12 @@ class Guess(NamedTuple):
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
         member_from: The group's offset in the three arrays below, plus a final end offset.
-    Per member, in the order of invocation:
+    Per op in these groups, in the order of invocation:
         member_begun, member_after, member_kind: As for the answered ones.
-    Per kind:
+    Per kind (ops with the same call and answer):
         need, put: See ``rows.step``.
-    The length of ``bits`` is the number of "done" bits in a row.
+
+    Only the length of ``bits`` is used: the size of a configuration's bitmask of linearized ops.
     """
 
     begun: Int32s
@@ -187,10 +200,11 @@ class Guess(NamedTuple):
 class Tried(NamedTuple):
     """Everything that the depth-first search remembers.
 
-    ``pool`` has all rows made so far. ``deadline`` has for each row the earliest return among the
-    ops it has not linearized. ``places`` is a hash table of pool indices plus 1; 0 means empty.
-    ``path`` is the stack of rows that lead to the current one, and ``choice`` has the next op or
-    group to try after each. The other arrays are as in ``Memory``.
+    ``pool`` has all configurations visited so far. ``deadline`` has for each of them the earliest
+    completion among the ops that are not linearized yet. ``places`` is a hash table of pool indices
+    plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` has for each
+    stack entry the next answered op, or group of equal indeterminate ops, to try. The other arrays
+    are as in ``Memory``.
     """
 
     scalars: Int64s
@@ -205,11 +219,12 @@ class Tried(NamedTuple):
     scratch: Int64s
 
 
+# The values of ``Memory.pool_flag``.
 PASSED: Final = 0  # The row has not linearized the returning op yet.
 GOAL: Final = 1  # The row has linearized it.
-COVERED: Final = 2  # A row at least as good has come since.
-"""Values of ``Memory.pool_flag``."""
+COVERED: Final = 2  # The row is redundant: a row at least as good was added later.
 
+# The indices into ``Memory.scalars`` and ``Tried.scalars``.
 EVENT: Final = 0  # The event that comes next.
 ROWS: Final = 1  # Rows in the frontier.
 IN_WAVE: Final = 2  # Set if the pool holds unfinished work for this return.
@@ -228,8 +243,9 @@ OTHERWISE: Final = 14  # The state after steps that are not in the table, or ASK
 DEPTH: Final = 15  # Rows on the path of the depth-first search.
 DEADLINE: Final = 16  # The latest deadline of all its rows.
 SCALARS: Final = 17
-"""Indices into ``Memory.scalars`` and ``Tried.scalars``."""
+"""The length of the arrays ``Memory.scalars`` and ``Tried.scalars``."""
 
+# The status codes, which say why a kernel returned.
 FINISHED: Final = 0  # All events are explained.
 STUCK: Final = 1  # No row can linearize the op that returns.
 FULL: Final = 2  # The pool needs more rows.
@@ -237,4 +253,3 @@ STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
 PAUSED: Final = 4  # The kernel has done the requested amount of work.
 TRAILS_FULL: Final = 5  # ``trail_op`` and ``trail_parent`` need more room.
 TRUNCATING: Final = 6  # The kernel is about to drop configurations for the first time.
-"""The reasons for which a kernel returns."""

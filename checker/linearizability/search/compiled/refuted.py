@@ -20,9 +20,10 @@ class Refuted(NotLinearizable):
         row: The op's position in ``Operations``.  All rows here are such positions.
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
-        ends: A pair for each state that was possible then: the state's number, and the rows of a
+        ends: A pair for each possible state at that point: the state's number, and the rows of a
             linearization that leads to it (empty unless the search was traced).
-        counted: The proof by counting, if the violation was found that way.
+        counted: A proof that some value appeared more often than it was written, if the violation
+            was found that way.
         within: The rows and ops of a time interval that has no linearization from any initial
             value, if the violation was found that way.
         all_ends: True if ``ends`` has all states that were possible.

@@ -1,6 +1,7 @@
-"""Step the state of a row, compare rows, and store them in the pool.
+"""Compute state transitions, and compare and store the configurations of the compiled search.
 
-The package's docstring shows a row; rules are numbered as in ``kernel.py``.
+A configuration is stored as a *row* of words, which the package's docstring shows. New rows are
+collected in the *pool*, ``Memory.pool``. The numbered pruning rules are listed in ``kernel.py``.
 
 Numba recompiles a cached kernel only if the file that defines it has changed.  Hearsay's commands
 and tests work around that (``harness/kernel_cache.py``).  In any other program, touch ``kernel.py``
@@ -48,7 +49,7 @@ _DE_BRUIJN: Final = np.uint64(0x03F79D71B4CB0A89)
 """A constant in which every window of six bits is unique, so its top six bits reveal how far it was
 shifted (Leiserson, Prokop & Randall 1998)."""
 _NUMBERS: Final = np.zeros(64, dtype=np.int64)
-"""The shift that each six-bit window of ``_DE_BRUIJN`` stands for."""
+"""A lookup table from the top six bits of ``_DE_BRUIJN << n`` to n, used by ``lowest``."""
 _NUMBERS[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64)]] = np.arange(64)
 
 
@@ -78,12 +79,15 @@ def bit_of(at: int) -> int:
 
 @bare_inner_jit
 def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int, kind: int) -> int:
-    """Return the state after an operation of this kind, ``_BLOCKED`` or ``_MISSING``.
+    """Apply an operation of this kind to ``state``, and return the next state.
 
-    The state must equal ``need[kind]``, and becomes ``put[kind]`` (but see ``ANY``).  For a
-    counter, ``put[kind]`` is added first, and the new sum must equal ``need[kind]``.  If
-    ``put[kind]`` is ``ASK``, the next state is looked up in the table of steps.  An unknown step is
-    recorded in ``misses``, for the kernel's caller to get from the model.
+    Return ``_BLOCKED`` if the op's answer does not fit the state. Return ``_MISSING`` if the
+    transition is not known yet; it is then noted in ``memory.misses``, for the kernel's caller to
+    get from the Python model.
+
+    The state must equal ``problem.need[kind]`` and becomes ``problem.put[kind]``. ``ANY`` means "no
+    requirement" or "no change", and ``ASK`` means "look the next state up in the table". For a
+    counter, ``put[kind]`` is added, and the new sum must equal ``need[kind]``.
     """
     need, put = problem.need, problem.put
     if mode == COUNTER:
@@ -111,18 +115,19 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
 
 @bare_inner_jit
 def copy(target: Int64s, source: Int64s) -> None:
-    """Copy word by word, as numba would allocate memory for a slice assignment."""
+    """Copy an array word by word, because numba allocates memory for a slice assignment."""
     for at in range(source.size):
         target[at] = source[at]
 
 
 @bare_inner_jit
 def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether the row ``better`` makes the row ``worse`` redundant (rules 4 and 9).
+    """Return whether the configuration ``better`` makes the configuration ``worse`` redundant.
 
-    Both rows must have the same state and ``done`` bits. The ``owed`` bits of ``better`` must be a
-    subset of those of ``worse``. And ``better`` must have used no more ops of any lane, unless it
-    has spare writes to make up for them (``_makes_up``).
+    Both must have the same state and the same answered mutators linearized. Every read that still
+    waits in ``better`` must also wait in ``worse``. And ``better`` must have at least as many
+    indeterminate ops of each kind left, or substitutes for them (``_makes_up``). These are rules 4
+    and 9: see ``kernel.py``.
     """
     for at in range(1 + words, 1 + 2 * words):
         if better[at] & ~worse[at]:
@@ -136,7 +141,12 @@ def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
 
 @bare_inner_jit
 def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether ``better`` has a spare write for each op it used beyond ``worse`` (rule 9)."""
+    """Return whether unused indeterminate writes make up for other ops that ``better`` has spent.
+
+    ``better`` and ``worse`` are configurations. Suppose that only ``worse`` still has an
+    indeterminate compare-and-set to 5 left. That is no advantage if only ``better`` still has an
+    indeterminate write of 5 left, since the write can do the same job (rule 9 in ``kernel.py``).
+    """
     # For each lane of writes: how many more ``better`` has left than ``worse``, less those that
     # must stand for other operations that install the same value.
     slack = window.slack
@@ -158,9 +168,10 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
 
 @bare_inner_jit
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
-    """Put the row into the pool, and mark the rows that it makes redundant (see ``_covers``).
+    """Add the configuration ``row`` to ``memory.pool``, and mark those that it makes redundant.
 
-    Return its index in the pool, -1 if it is redundant itself, or -2 if the pool is full.
+    ``flag`` is its status (``PASSED`` or ``GOAL``), and ``words`` the length of each of its
+    bitmasks. Return its index in the pool, -1 if it is redundant itself, or -2 if the pool is full.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     home = _home(memory, row, flag, words)
@@ -194,7 +205,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
 
 @bare_inner_jit
 def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
-    """Return the hash bucket for a row's state, ``done`` bits and flag."""
+    """Return the hash bucket of a configuration; ``flag`` is its status, ``PASSED`` or ``GOAL``."""
     key = row[0] * 2 + flag
     for at in range(1, 1 + words):
         key = mixed(key) ^ row[at]
@@ -203,7 +214,7 @@ def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
 
 @bare_inner_jit
 def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
-    """Return whether two rows have the same state and the same ``done`` bits."""
+    """Return whether two configurations have the same state and the same mutators linearized."""
     for at in range(1 + words):
         if one[at] != other[at]:
             return False
@@ -212,7 +223,7 @@ def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
 
 @bare_jit
 def rehash(memory: Memory, words: int) -> None:
-    """Rebuild the pool's hash table after its arrays were replaced by larger ones."""
+    """Rebuild the hash table of the configurations in ``memory.pool`` after it was enlarged."""
     scalars = memory.scalars
     for at in range(scalars[POOL]):
         if memory.pool_flag[at] == COVERED:
@@ -238,9 +249,10 @@ def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
 
 @jit
 def compact(memory: Memory, roots: Int32s) -> None:
-    """Free the unused entries of the linked lists in ``trail_op``, and renumber the rest.
+    """Free the unused entries of the recorded linearizations, and renumber the rest.
 
-    An entry is in use if it is reachable from a row or from ``roots``, which is updated in place.
+    The linearizations are linked lists in ``memory.trail_op``. An entry is in use if it is
+    reachable from a current configuration or from ``roots``, which is updated in place.
     """
     scalars = memory.scalars
     count = scalars[TRAILS]
@@ -273,7 +285,10 @@ def compact(memory: Memory, roots: Int32s) -> None:
 
 @inner_jit
 def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
-    """Mark the entry ``trail`` and all its ancestors as still in use, in ``moved``."""
+    """Mark all entries of one recorded linearization as in use, so that ``compact`` keeps them.
+
+    ``trail`` is the index of its last entry. A marked entry has 0 instead of -1 in ``moved``.
+    """
     while trail >= 0 and moved[trail] < 0:
         moved[trail] = 0
         trail = memory.trail_parent[trail]
@@ -281,7 +296,10 @@ def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
 
 @bare_inner_jit
 def logged(memory: Memory, trail: int, op: int) -> int:
-    """Append an op to the linearization whose last entry is ``trail``; return the new entry."""
+    """Append ``op`` to a recorded linearization, and return the index of the new entry.
+
+    The linearization is a linked list, and ``trail`` is the index of its last entry so far.
+    """
     at = memory.scalars[TRAILS]
     memory.trail_op[at] = op
     memory.trail_parent[at] = trail

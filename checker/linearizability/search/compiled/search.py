@@ -43,8 +43,9 @@ def search_window(
     has them.  Here ``states_max`` bounds the configurations kept at one time; fifty times as many
     may be made in total.
 
-    Cost: the import of numba.  Memory is O(n) for the encoded operations, and O(window) for the
-    search unless it is traced.
+    Cost: the first call imports numba. The encoded operations take O(n) memory. The search itself
+    needs memory only for the ops in flight at one time, unless ``traced`` asks it to record the
+    linearization.
     """
     # Objects that are judged separately have no common order, and no first impossible answer.
     encoded = encode(ops, model, columns, apart=looks_ahead and not traced)
@@ -75,7 +76,10 @@ def search_window(
 
 
 class Nearby(Generic[State]):
-    """A ``Stretch`` found by the compiled search: a time interval of ops with no linearization."""
+    """An excerpt of the history, near where the search got stuck, that is a violation by itself.
+
+    This is the compiled search's implementation of ``Stretch``.
+    """
 
     def __init__(
         self,
@@ -117,14 +121,14 @@ class Nearby(Generic[State]):
 
 
 class Refuter(Generic[State]):
-    """A checker for many subsets of the same operations, which it encodes only once."""
+    """A checker for many subsets of the same operations, which it converts to arrays only once."""
 
     def __init__(self, ops: Sequence[Op], model: Model[State]) -> None:
         self._encoded = encode(ops, model)
         self._place = np.full(len(ops), -1, dtype=np.int64)
         self._place[self._encoded.rows] = np.arange(self._encoded.rows.size)
         self.work = 0
-        """Operations and configurations examined so far, plus ``STEP_COSTS`` per model step."""
+        """The effort so far: 1 per op or configuration, ``STEP_COSTS`` per call of the model."""
 
     def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
         """Return whether the ops at ascending ``positions`` are a violation; None if unknown."""
@@ -156,7 +160,11 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
 
 
 def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
-    """Drop the entries of ``refuted.ends`` whose state number stands for several model states."""
+    """Drop from ``refuted.ends`` (the states possible at the violation) those that cannot be shown.
+
+    A state number past the end of ``encoded.states`` has no single model state to describe. For
+    example, all strings that no read can follow share one such number.
+    """
     if encoded.states is None:
         return refuted
     known = tuple(end for end in refuted.ends if end[0] < len(encoded.states))
@@ -167,7 +175,7 @@ def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
 def _dead_ends(
     ops: Sequence[Op], encoded: Encoded[State], model: Model[State], op: Op, refuted: Refuted
 ) -> tuple[DeadEnd, ...]:
-    assert isinstance(op.outcome, Ok), "only answered operations return"
+    assert isinstance(op.outcome, Ok), "the search cannot get stuck at an op without an answer"
     ends: list[DeadEnd] = []
     for number, order in refuted.ends:
         state = encoded.state(number)

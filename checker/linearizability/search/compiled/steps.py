@@ -25,15 +25,15 @@ Step: TypeAlias = Callable[[int, int], int]
 STEPS_AT_FIRST: Final = 1 << 12
 MISSES_MAX: Final = 1 << 12
 STEP_COSTS: Final = 50
-"""The cost of one model step in Python, as the number of configurations that take as long."""
+"""A kernel can try about this many configurations in the time of one call of the Python model."""
 
 _Table = TypeVar("_Table", Memory, Tried)
 
 
 def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
-    """Ask the model for the transitions in ``memory.misses``; return ``memory`` with them added.
+    """Ask the model for the transitions that the kernel lacked; return ``memory`` with them added.
 
-    ``kinds`` is the number of kinds of operations.
+    ``kinds`` is the number of distinct (call, answer) pairs among the ops.
     """
     scalars = memory.scalars
     count = int(scalars[MISSES])
@@ -47,13 +47,19 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
 
 
 def with_known(memory: _Table, known: KnownSteps | None) -> _Table:
-    """Load the ``known`` transitions into ``memory`` and return it; None means "ask on demand"."""
+    """Load precomputed state transitions into ``memory``, and return it.
+
+    If ``known`` is None, the kernel will instead ask for each transition when it needs it.
+    """
     memory.scalars[OTHERWISE] = ASK if known is None else known.otherwise
     return memory if known is None else _learned(memory, known.keys, known.values)
 
 
 def _learned(memory: _Table, keys: Int64s, values: Int64s) -> _Table:
-    """Add these steps to the table, enlarging it if necessary; return the updated memory."""
+    """Add transitions to the hash table in ``memory``; return ``memory``, enlarged if necessary.
+
+    Each key encodes a state and a kind of op, and its value is the next state.
+    """
     memory.scalars[KNOWN] += keys.size
     needed = 2 * int(memory.scalars[KNOWN])
     if needed > memory.step_keys.size:

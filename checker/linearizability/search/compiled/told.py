@@ -1,8 +1,9 @@
 """Precompute what operations on texts and sets do, so that the model need not be asked.
 
-Texts: Most texts that appends can make are never read.  They are all alike: whatever is appended,
-no read can follow before the next write.  So they share one state, called *lost*.  The other states
-are the texts that were read, and the texts that appends can turn into one of these.
+Texts: The state is a string that ops write, append to and read. A string matters only if some read
+returned it, or if appends can extend it to one that a read returned. From any other string, no read
+in the history can succeed before the next write. So all those strings share one state, called
+*lost*.
 
 Sets: If no op reads the whole set, each element is an object of its own, either present or absent.
 """
@@ -29,14 +30,15 @@ _NEITHER: Final = 2
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Precomputed:
-    """The state transitions of a text or set, for each kind of op (same call and answer).
+    """The state transitions of a string or a set, for each kind of op (same call and answer).
 
     Attributes:
         initial: The number of the initial state.
-        states: The states by number. A number past the end stands for a lost text.
+        states: The states by number. All strings that appends cannot extend to the answer of any
+            read share one number, past the end of this list.
         pairs: One ``(need, put)`` per kind: the state it requires and the state it produces, as in
             ``rows.step``.
-        steps: The transition table for the kinds whose ``put`` is ``ASK``, which are the appends.
+        steps: The transition table for appends, whose result depends on the state before.
     """
 
     initial: int
@@ -46,10 +48,10 @@ class Precomputed:
 
 
 def told(examples: Sequence[Op], model: Model[Any], *, apart: bool) -> Precomputed | None:
-    """Compute the state transitions of a text or set in advance; None if that is not possible.
+    """Compute the state transitions of a ``Text`` or set model in advance; None if not possible.
 
-    ``examples`` has one op of each kind.  ``apart`` says that the model is a set whose elements are
-    judged as objects of their own.
+    ``examples`` has one op for each distinct pair of call and answer. ``apart`` says that the model
+    is a set whose elements are judged as objects of their own.
     """
     if type(model) is Text:
         return _of_texts(examples, model)
@@ -100,14 +102,14 @@ def _read(op: Op) -> str | None:
 
 
 def _found(answer: Value) -> int:
-    """Return the element's state that a boolean answer implies; ``_NEITHER`` for any other."""
+    """Map a set's answer True to ``_PRESENT``, False to ``_ABSENT``, others to ``_NEITHER``."""
     return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
 
 
 def _of_elements(examples: Sequence[Op]) -> Precomputed:
     pairs = []
     for op in examples:
-        assert isinstance(op.call, Add | Remove | Contains), "a set knows no other calls"
+        assert isinstance(op.call, Add | Remove | Contains), "expected add, remove or contains"
         answer = answer_of(op)
         if isinstance(op.call, Add):
             pairs.append((ANY, _PRESENT))

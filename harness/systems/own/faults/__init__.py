@@ -1,1 +1,1 @@
-"""Make the disks and clocks of a user's nodes fail, without any help from their program."""
+"""Inject disk and clock faults into a user's nodes, without changing the user's program."""

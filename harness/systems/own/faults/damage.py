@@ -23,7 +23,10 @@ from hearsay.system_under_test.processes.errors import ProcessFailed
 REFUSAL_MAX_S: Final = 10.0
 """A node with damaged files counts as refusing to start if it is not ready after this long."""
 STEADY_S: Final = 1.0
-"""A damaged node must stay up this long to count as started: it may read its files late."""
+"""A node with damaged files must stay up for this many seconds to count as started.
+
+It may open its port first, and notice the damage and exit only afterwards.
+"""
 _POLL_INTERVAL_S: Final = 0.1
 _LINE_MAX: Final = 200
 
@@ -31,7 +34,7 @@ _LINE_MAX: Final = 200
 class Damaged:
     """A base class that implements ``Damageable``, ``Powered`` and ``Fillable``.
 
-    It damages the files that the user's system names, and fills the disks of nodes.
+    It damages the files that the user lists in ``System.files``, and fills the disks of nodes.
     """
 
     def __init__(
@@ -42,7 +45,7 @@ class Damaged:
         rng: random.Random,
         recorder: Path | None,
     ) -> None:
-        """Remember where the files are.
+        """Prepare to damage the nodes' data files.
 
         Args:
             nodes: All nodes.
@@ -58,7 +61,10 @@ class Damaged:
         self._syncs: dict[NodeId, SyncLog] = {}
         self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
-        """Maps each node whose exit a disk fault would excuse to how it exited; "" until it has."""
+        """The nodes that are allowed to exit right now, because of a disk fault.
+
+        The value is "" while the node runs, and describes its exit afterwards.
+        """
         self._took: dict[NodeId, str] = {}
         """Maps a node to a text that says how its restart with damaged files went."""
 
@@ -80,9 +86,9 @@ class Damaged:
     def _runs(self, node: NodeId) -> bool: ...
 
     def _preloading(self, node: NodeId, directory: Path) -> Mapping[str, str]:
-        """Return the environment variables that preload our library into the processes of ``node``.
+        """Prepare disk faults for ``node``; return the environment that preloads their library.
 
-        The current contents of its files count as synced.
+        This also opens the node's sync log, and records all its existing data as synced.
         """
         if self._recorder is None:
             return {}
@@ -103,7 +109,7 @@ class Damaged:
         self._refusals[node] = ""
         await pause(STEADY_S)  # It may still be ending, because a write has failed.
         del self._refusals[node]
-        ended = "" if self._runs(node) else f"; {node} had ended"
+        ended = "" if self._runs(node) else f"; {node} had exited by then"
         return Evidence(did.words + ended, effect=True)
 
     async def repair_disk(self, node: NodeId) -> None:
@@ -122,12 +128,13 @@ class Damaged:
     async def flip_bit(self, node: NodeId) -> Evidence:
         """Damage a file of ``node``, unless too few other nodes would have undamaged files.
 
-        A single node may always be hit: it must notice the damage, though it cannot repair it.
+        In a cluster of one or two nodes, one node may be damaged all the same: it must notice the
+        damage, even if it cannot repair it.
         """
         others = [one for one, files in self._files.items() if files.damaged and one != node]
         if len(others) >= max(1, minority_size(len(self._files))):
             whose = f"files of {', '.join(others)} are already damaged"
-            why = f"{whose}, and a majority of nodes must have sound files"
+            why = f"{whose}, and a majority of nodes must keep undamaged files"
             return Evidence(f"skipped, because {why}", effect=False)
         await self.kill(node)
         return await asyncio.to_thread(self._files[node].flip_bit, self._damage_rng)
@@ -140,16 +147,19 @@ class Damaged:
     async def _start_or_mend(self, node: NodeId) -> bool:
         """Start a node whose files are damaged, and return whether it serves.
 
-        Refusing to start is correct, so it does not count as a death.  The damage is then undone,
-        so that the node can take part in the rest of the run with all its data.
+        A node may rightly refuse to start, so that is not reported as a crash. If it refuses, the
+        damage is undone, so that it can take part in the rest of the run with all its data.
         """
         if (refusal := await self._refusal(node)) is None:
-            self._took[node] = f"{node} started with the damage"
+            self._took[node] = f"{node} started despite its damaged files"
             return True
         if self._files[node].mend():
             self._took[node] = f"{node} refused to start, so the damage was undone: {refusal}"
         else:
-            self._took[node] = f"{node} had changed the damaged files, and then failed: {refusal}"
+            self._took[node] = (
+                f"{node} failed to start, and the damage could not be undone because the node had"
+                f" changed those files: {refusal}"
+            )
         return False
 
     async def _refusal(self, node: NodeId) -> str | None:
@@ -173,13 +183,13 @@ class Damaged:
         return ended or problem
 
     def _lacks_room(self, node: NodeId) -> bool:
-        """Return whether a system call of ``node`` failed on a full disk, which excuses a crash."""
+        """Return whether ``node`` has run into a full disk, and so is allowed to crash."""
         return node in self._disks and self._disks[node].refused > 0
 
     def _has_refused(self, death: Death) -> bool:
-        """Return whether damaged files or a full disk excuse this ``death``.
+        """Return whether a node was allowed to exit, because of damaged files or a full disk.
 
-        If the node is listed in ``_refusals``, also record there how it exited.
+        If ``_refusals`` has an entry for that node, also record there how it exited.
         """
         if death.name not in self._refusals:
             return self._lacks_room(NodeId(death.name))
@@ -188,6 +198,6 @@ class Damaged:
 
 
 def _short(what: str, *lines: str) -> str:
-    """Append to ``what`` the last of the log ``lines`` that the node, not Hearsay, wrote."""
+    """Return "<what>: <last log line>", skipping the lines that Hearsay wrote to the log."""
     theirs = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
     return ": ".join((what, *(line[:_LINE_MAX] for line in theirs[-1:])))

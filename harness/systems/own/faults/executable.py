@@ -28,7 +28,7 @@ def why_deaf(program: Path) -> str | None:
             return None
         with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
             if b".go.buildinfo" in _sections(data):
-                return "is a Go program, which makes system calls without the C library"
+                return "is a Go program, whose system calls bypass any preloaded library"
             if _INTERPRETER not in _segments(data):
                 return "is statically linked, so that no library can be loaded into it"
     return None

@@ -27,7 +27,7 @@ LIBRARY: Final = "faketime/libfaketimeMT.so.1"
 PLACES: Final = ("/usr/lib", "/usr/lib/*-linux-gnu", "/usr/local/lib", "/usr/lib64")
 _PRECISION_S: Final = 0.001
 VARIABLE: Final = "HEARSAY_LIBFAKETIME"
-"""The environment variable with the library's path, if it is in none of ``PLACES``."""
+"""The environment variable that gives the path of libfaketime, to use instead of ``PLACES``."""
 
 
 def find_library() -> Path:
@@ -107,7 +107,7 @@ class FakeTime:
         self._write()
 
     def lift(self, condition: ClockCondition) -> None:
-        """Remove one occurrence of ``condition``; do nothing if there is none."""
+        """Undo one ``impose`` of ``condition``; do nothing if the condition is not in force."""
         held = next((held for held in self._held if held.condition == condition), None)
         if held is None:
             return
@@ -123,10 +123,10 @@ class FakeTime:
             self.lift(held.condition)
 
     async def read_back(self) -> Evidence:
-        """Check that the fault works: run ``date`` under libfaketime, and compare its offset.
+        """Check that ``date``, run under libfaketime, is off by the offset that was imposed.
 
-        Return empty evidence if ``date`` fails, or while the clock drifts or strobes, since the
-        expected offset is then unknown.
+        Return empty evidence if ``date`` fails, or while the clock drifts or jumps back and forth,
+        since the expected offset is then unknown.
         """
         if any(isinstance(held.condition, Drifting | Strobing) for held in self._held):
             return Evidence()
@@ -144,7 +144,7 @@ class FakeTime:
         ended = utc_now().timestamp()
         is_wrong = began - _PRECISION_S <= shown - wanted <= ended + _PRECISION_S
         return Evidence(
-            f"a program with this clock is off by {(shown - ended) * 1e3:+,.0f} ms", is_wrong
+            f"a test program saw the clock off by {(shown - ended) * 1e3:+,.0f} ms", is_wrong
         )
 
     async def _strobe(self, held: _Held, strobing: Strobing) -> None:

@@ -13,7 +13,7 @@ class FullDisk:
     """The disk of one node.  While it is full, no file below ``directory`` can become longer."""
 
     def __init__(self, directory: Path, file: Path) -> None:
-        """Start with free space; ``file`` is a flag that exists only while the disk is full."""
+        """Start with free space.  The marker ``file`` will exist only while the disk is full."""
         self._file = file
         self._held = 0
         self.environment: Final[Mapping[str, str]] = {

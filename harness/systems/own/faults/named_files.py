@@ -23,7 +23,10 @@ OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
 BLOCK: Final = 1 << 16
 SPARED: Final = 1 << 14
-"""Bit flips spare this many bytes at the end of a file, or half of its new data if that is less."""
+"""No bit is flipped within this many bytes of the end of a file.
+
+If the file has grown by less than twice as much during the run, the margin is half its growth.
+"""
 TORN_MAX: Final = 4
 """The most bytes that a simulated torn write appends: too few to be a whole record."""
 AHEAD_MIN: Final = 4096
@@ -44,14 +47,14 @@ class NamedFiles:
     """The files of one node that hold its durable data."""
 
     def __init__(self, directory: Path, patterns: Sequence[str]) -> None:
-        """Remember where the files are; ``patterns`` are globs below ``directory``."""
+        """Select the node's data files by the globs ``patterns``, relative to ``directory``."""
         self._directory = directory
         self._patterns = tuple(patterns)
         self._flipped: list[Flipped] = []
         self._before: dict[Path, int] = {}
 
     def begin(self) -> None:
-        """Record each file's content size before the first call, to recognize new data later."""
+        """Record where each file's data ends before clients start, to recognize new data later."""
         self._before = {path: content_size(path) for path in self.found()}
 
     @property
@@ -62,9 +65,8 @@ class NamedFiles:
     def flip_bit(self, rng: random.Random) -> Evidence:
         """Flip one random bit in the data that the node has written since the run began.
 
-        Damage near the end could pass for an unfinished write, which a node may rightly cut off.
-        Space that was allocated ahead and never written is not damaged either: nobody would read
-        it.
+        Two places are avoided. Near the end of the data, damage would look like an unfinished
+        write, which a node may rightly cut off. In unused preallocated space, nobody would read it.
         """
         places = [place for path in self.found() if (place := self._written(path))[1]]
         if not places:
@@ -88,8 +90,8 @@ class NamedFiles:
         path = max(found, key=lambda path: path.stat().st_mtime_ns)
         name, size = path.relative_to(self._directory), path.stat().st_size
         if _is_preallocated(path):
-            ahead = "its space is allocated ahead, so the end of its content is unknown"
-            return Evidence(f"left {name} as it was: {ahead}", effect=False)
+            ahead = "the file is preallocated, so the end of its data is unknown"
+            return Evidence(f"did not tear a write in {name}: {ahead}", effect=False)
         with path.open("r+b") as file:
             before = self._before.get(path, 0)
             file.seek(before if before < size else 0)
@@ -107,7 +109,7 @@ class NamedFiles:
         if synced is None:
             why = "the node syncs in other ways than by fsync and fdatasync"
             return Evidence(
-                f"lost nothing, because nobody knows what was synced: {why}", effect=False
+                f"lost nothing, because Hearsay cannot tell what was synced: {why}", effect=False
             )
         if not (found := self.found()):
             return self._nothing()
@@ -125,11 +127,11 @@ class NamedFiles:
             return Evidence(f"lost {', '.join(lost)}, which had not been synced", effect=True)
         if has_grown:
             return Evidence("lost nothing, because all was synced", effect=True)
-        why = "no file in System.files has grown, except by space that was allocated ahead"
+        why = "no file in System.files has grown (preallocated space does not count)"
         return Evidence(f"lost nothing, because {why}", effect=False)
 
     def mend(self) -> bool:
-        """Flip all bits back; return ``False`` if the node has changed one of the bytes since."""
+        """Undo every ``flip_bit``; return ``False`` if the node has changed a damaged byte."""
         whole = True
         for one in reversed(self._flipped):
             if _byte(one.path, one.offset) == one.damaged:
@@ -146,9 +148,10 @@ class NamedFiles:
         return sorted(path for path in theirs if _size(path))
 
     def _written(self, path: Path) -> tuple[Path, range]:
-        """Return ``path`` and the offsets written in this run, except those near the end.
+        """Return ``path`` and the range of offsets in it at which a bit may be flipped.
 
-        Damage near the end could be mistaken for a torn write.
+        The range covers the data written in this run, except its end, where damage could be
+        mistaken for a torn write.
         """
         start, end = self._before.get(path, 0), content_size(path)
         return path, range(start, end - min(SPARED, (end - start) // 2 + 1))
@@ -169,7 +172,7 @@ def _size(path: Path) -> int:
 
 
 def _is_preallocated(path: Path) -> bool:
-    """Return whether ``path`` ends in unused space, so that its size hides what was written."""
+    """Return whether ``path`` ends in so many zeros that they must be preallocated space."""
     return _size(path) - content_size(path) >= AHEAD_MIN
 
 

@@ -1,7 +1,7 @@
-"""Build the library that is preloaded into nodes, and learn from it what they have synced.
+"""Find out what nodes have synced to disk, with a C library that is preloaded into them.
 
-The library has two sources: ``record_syncs.c`` logs file syncs, and ``fill_disk.c`` makes writes
-fail for ``FullDisk``.
+The library is compiled from two files: ``record_syncs.c`` logs file syncs, and ``fill_disk.c``
+makes writes fail for ``FullDisk``.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ Inode: TypeAlias = tuple[int, int]
 
 
 def build_library(directory: Path) -> Path:
-    """Compile the library into ``directory``, and return its path.
+    """Compile the preload library for disk faults into ``directory``, and return its path.
 
     Raises:
-        BadInput: There is no C compiler, it fails, or the library cannot be preloaded from there.
+        BadInput: There is no C compiler, compilation fails, or the path has a space or a colon.
     """
     library = directory.resolve() / LIBRARY
     if {" ", ":"} & set(str(library)):  # LD_PRELOAD splits at these, and has no escape for them.
         raise BadInput(
-            "--store: disk faults preload a library, whose path may contain no space or colon,"
-            f" but it is {library}; choose another directory"
+            "--store: disk faults preload a library from the run store, and its path must have"
+            f" no space or colon: {library}; choose another directory"
         )
     compiler = shutil.which("cc")
     if compiler is None:
@@ -48,7 +48,10 @@ def build_library(directory: Path) -> Path:
     command = (compiler, "-shared", "-fPIC", "-O1", "-o", str(library), *sources, "-ldl")
     done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
     if done.returncode != 0:
-        raise BadInput(f"--faults: {' '.join(command)} failed: {done.stderr.strip()}")
+        raise BadInput(
+            "--faults: cannot compile the library that disk faults need:"
+            f" {' '.join(command)} failed: {done.stderr.strip()}"
+        )
     return library
 
 
@@ -74,7 +77,8 @@ class SyncLog:
     def sizes(self) -> Mapping[Inode, frozenset[int]] | None:
         """Map each file to the set of sizes that it had at its syncs.
 
-        Return ``None`` if the node also syncs in ways that the library cannot track.
+        Return ``None`` if the node also syncs by other means than fsync and fdatasync, since the
+        log is then incomplete.
         """
         found = defaultdict(set)
         for device, inode, size in _RECORD.iter_unpack(self._file.read_bytes()):

@@ -17,7 +17,7 @@ from hearsay.harness.systems.own.interface.system import System
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EarlierNode:
-    """The argument of ``System.command`` in the earlier interface."""
+    """The node that ``System.command`` gets if a system uses the old API (see ``is_earlier``)."""
 
     name: str
     port: int

@@ -52,8 +52,8 @@ class Node:
         In ``System.command`` this is the port on which the node must listen.  In all other methods
         it is the port to connect to.
 
-        Hearsay keeps it reserved, so that no other program takes it while the node is down.  The
-        node must therefore set SO_REUSEADDR on its socket, as most servers do.
+        Hearsay keeps a socket bound to the port, so that no other program takes it while the node
+        is down.  To bind it too, the node must set SO_REUSEADDR, as most servers do.
 
         Args:
             name: One of the names in ``System.ports``; the first if not given.

@@ -8,7 +8,7 @@ from typing import Final
 from hearsay.harness.systems.own.interface.system import Refusal
 
 _CODES: Final = ("sqlstate", "pgcode", "errno", "code")
-"""Attributes in which drivers keep the code of an error."""
+"""The attributes in which the exceptions of database client libraries keep their error code."""
 
 
 def is_refusal(error: BaseException, refusals: Iterable[Refusal]) -> bool:

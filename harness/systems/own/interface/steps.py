@@ -82,7 +82,11 @@ async def _awaited(steps: _Steps, take: Callable[[Step], Awaitable[Any]]) -> Ok:
 
 
 def _steps_of(call: Call) -> _Steps:
-    """Yield each step of ``call`` and receive its answer; return the values of the outcome."""
+    """Break ``call`` into simple steps, such as reads and writes, and yield them one by one.
+
+    The caller executes each step and passes its answer back with ``send``. In the end, the
+    generator returns the values for the call's ``Ok``.
+    """
     match call:
         case Txn(micro=micro):
             values: list[Value] = []

@@ -143,9 +143,10 @@ class System(abc.ABC):
     def connect(self, node: Node) -> Client | Awaitable[Client]:
         """Return a new client of ``node``, connected to ``node.host`` and ``node.port()``.
 
-        These lead through a proxy.  If this method raises an error of your driver or of the
-        network, nothing was sent, and the call that needed the client has failed.  A call that
-        takes longer than ``--timeout``, connecting included, is indeterminate.
+        That address belongs to a proxy in front of the node.  If this method raises an error of
+        your client library or of the network, nothing was sent, and the call that needed the client
+        has failed.  A call that takes longer than ``--timeout``, connecting included, is
+        indeterminate.
         """
 
     def ready(self, node: Node) -> object:
@@ -181,8 +182,8 @@ class System(abc.ABC):
         """Return a text that says why the system has not settled yet, or ``None`` if it has.
 
         Hearsay asks this repeatedly before the run and when all faults are healed, and makes the
-        final reads once the system is at rest.  By default, the system is at rest when every node
-        is ready.
+        final reads once the system has settled.  By default, it has settled when every node is
+        ready.
         """
         del nodes
         return None

@@ -50,12 +50,12 @@ class Gossip:
         self._hears_us: dict[NodeId, bool] = {}
         """True for each peer whose last message said that it hears us."""
         self._digests: dict[NodeId, Digest] = {}
-        """The digest of our record of each node, with the highest heartbeat count that we know."""
+        """Maps each node to the version of its record that we hold, and its heartbeat count."""
         self.news = 0
         """A change counter: it grows when a peer's record or round-trip time is updated."""
         self._counter = self._beat = 0
         self._said: tuple[object, ...] = ()
-        """The content of our own record, without its counter."""
+        """The content of our own gossip record; when it changes, the record gets a new version."""
         self._own_digest: tuple[Digest, ...] = ()
         self._whole: tuple[Digest, ...] | None = None
         """The digests of all records, cached for the current batch of outgoing messages."""
@@ -87,8 +87,8 @@ class Gossip:
     def hear(self, message: Message) -> list[tuple[GossipRecord | None, GossipRecord]]:
         """Merge the gossip in a peer's message.
 
-        Return an (old, new) pair for each record that changed. If only a leader's heartbeat count
-        grew, its unchanged record is included as both old and new.
+        Return an (old, new) pair for each record that changed. A leader's record is included even
+        if it is unchanged, as both old and new, whenever the leader's heartbeat count has grown.
         """
         state, records, source = self._state, self.records, NodeId(message.source)
         self._heard[source] = state.now
@@ -131,10 +131,11 @@ class Gossip:
         digest: tuple[Digest, ...],
         changed: list[tuple[GossipRecord | None, GossipRecord]],
     ) -> None:
-        """Note that a node is alive if a peer's digest shows a higher heartbeat count for it.
+        """Note that a node is alive if a peer reports a higher heartbeat count for it.
 
-        Only digests of record versions that we hold count. If such a node leads, append its record
-        to ``changed``.
+        Each item of ``digest`` has a node's record version and heartbeat count. It is ignored
+        unless we hold that same version. If a leader's count grew, its record is added to
+        ``changed``.
         """
         digests, retold = self._digests, self._retelling_is_news
         for known in digest:
@@ -258,10 +259,11 @@ class Gossip:
         self._own_digest = (Digest(state.id, state.incarnation, self._counter, self._beat),)
 
     def envelope(self, target: NodeId, request: RequestId, body: Body) -> Message:
-        """Return ``body`` in an envelope for another node. ``depart`` must have been called before.
+        """Return a ``Message`` for another node, with ``body``, our term and our gossip.
 
-        In the mode ``Heartbeats.PLAIN`` the envelope describes only this node, except that a
-        heartbeat reply also carries our digest of the target's record.
+        Call ``depart`` first, to update our own gossip record. The message normally carries that
+        record, and all others that the target may lack. In the mode ``Heartbeats.PLAIN`` it carries
+        only ours, but a heartbeat reply still says which version of the target's record we hold.
         """
         state = self._state
         own = self.records[state.id]
@@ -282,20 +284,20 @@ class Gossip:
         return Message(state.id, target, request, state.term, records, body, digest, hears)
 
     def _whole_digest(self) -> tuple[Digest, ...]:
-        """Return the digests of the whole map, our own first."""
+        """Return the digest (version and heartbeat count) of every gossip record, ours first."""
         if self._whole is None:
             others = filter(None, map(self._digests.get, self._others))
             self._whole = (*self._own_digest, *others)
         return self._whole
 
     def known(self) -> tuple[GossipRecord, ...]:
-        """Return the records that we have of the members and of ourselves, in membership order."""
+        """Return our gossip records of all members and of ourselves, in membership order."""
         return tuple(filter(None, map(self.records.get, self._members)))
 
     # --- questions -------------------------------------------------------------
 
     def hears(self, node: NodeId) -> bool:
-        """Return whether the last message of ``node`` came within an election timeout."""
+        """Return whether we received a message from ``node`` during the last election timeout."""
         heard = self._heard.get(node)
         return heard is not None and self._state.now - heard <= self._timeout
 
@@ -321,7 +323,7 @@ class Gossip:
 
     @property
     def lasts_within_reach(self) -> tuple[Position, ...]:
-        """Return the last log positions of all nodes that are in touch with us."""
+        """Return the last log position of each node that we recently exchanged messages with."""
         return tuple(r.last for node, r in self.records.items() if self.in_touch(node))
 
     def pulls_from_us(self, peer: NodeId) -> bool:
@@ -337,7 +339,10 @@ class Gossip:
         return False  # The others pull in a circle.
 
     def best_prepared(self) -> NodeId | None:
-        """Return the voter with the longest log among the other voters in touch with us."""
+        """Return the other voter with the most up-to-date log, or ``None`` if there is none.
+
+        Only voters with which we recently exchanged messages are considered.
+        """
         state = self._state
         fit = [
             self.records[voter]
@@ -363,7 +368,7 @@ class Gossip:
         self._shared.forget(node)
 
     def _order_members(self) -> None:
-        """Set the order in which messages list the members, both with and without this node."""
+        """Update two ordered lists of members: ``_members`` includes us, ``_others`` does not."""
         state, members = self._state, self._state.membership.members
         self._members = members if state.id in members else (*members, state.id)
         self._others = tuple(member for member in members if member != state.id)

@@ -16,7 +16,7 @@ from hearsay.system_under_test.gossip_raft.core.types import RequestId
 from hearsay.system_under_test.names import NodeId
 
 Version: TypeAlias = GossipRecord | Digest
-"""A record or its digest, used only to identify a version by node, incarnation and counter."""
+"""A gossip record or its digest. Either says which version of a node's record somebody holds."""
 NOTHING: Final[Mapping[NodeId, Digest]] = {}
 
 
@@ -25,7 +25,8 @@ class SharedMap:
 
     1. A peer is known to have a record once it has sent us that record or its digest, or has
        answered a request of ours that carried the record. Merely sending a record proves nothing.
-    2. A wrong entry costs only bytes or time: peers keep sending their digests, which correct it.
+    2. Being wrong about a peer costs only bytes or time: the digests that it keeps sending correct
+       the mistake.
     """
 
     def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:
@@ -38,13 +39,16 @@ class SharedMap:
         """The digests that each peer sent in a heartbeat that we have not yet answered."""
 
     def forget(self, peer: NodeId) -> None:
-        """Forget ``peer``: it restarted with an empty map, or is no longer a member."""
+        """Forget which gossip records ``peer`` has: it restarted, or is no longer a member."""
         self._has.pop(peer, None)
         self._sent.pop(peer, None)
         self._told.pop(peer, None)
 
     def hear(self, message: Message) -> None:
-        """Learn which records the sender has; ``message`` is from its current incarnation."""
+        """Learn from ``message`` which gossip records its sender has.
+
+        Do not call this for a message that was sent before the sender's latest restart.
+        """
         peer = NodeId(message.source)
         if type(message.body) is Heartbeat:  # A heartbeat lists the peer's whole map.
             told = self._told[peer] = {known.node: known for known in message.digest}

@@ -75,7 +75,7 @@ class Elections:
             state.leader = None
 
     def on_heartbeat(self, message: Message) -> None:
-        """Promise the sender not to elect another leader for now, if it leads our term."""
+        """Handle a heartbeat: if our term's leader sent it, promise to elect no other for now."""
         state = self._state
         if state.rules.promises(message, state.term):
             self._promised_until = Nanos(state.now + state.config.election_timeout_min_ns)

@@ -1,7 +1,8 @@
 """The leader's lease, which lets it answer reads without asking a quorum (Ongaro 2014, 6.4.1).
 
-The followers' side is a promise, in ``Elections``: a node that hears the leader's heartbeat
-directly votes for no other node for ``election_timeout_min_ns`` on its own clock.
+The lease rests on the followers' promises, which ``Elections`` implements. After receiving a
+heartbeat from the leader itself, a node votes for no other node for ``election_timeout_min_ns`` on
+its own clock.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ class Lease:
        runs faster than another by more than ``clock_drift_max_ppm``.
     2. The leader times each promise from when it sent the heartbeat. That is safe, because the
        follower made the promise later.
-    3. Once given up, it is not held again in that term.
+    3. A leader that gives up its lease does not get it back in the same term.
     """
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
@@ -30,7 +31,10 @@ class Lease:
         state.when_leadership_ends.append(self._end)
 
     def on_heartbeat_reply(self, message: Message) -> None:
-        """Count the promise of a peer that answered the leader's heartbeat in its term."""
+        """Note that a peer answered our heartbeat, and so promised to elect no other leader.
+
+        The reply is ignored unless we sent the heartbeat as leader of the current term.
+        """
         peer, sent = NodeId(message.source), self._gossip.sent_at(message.request)
         if sent is not None:
             self._promised[peer] = max(self._promised.get(peer, sent), sent)
@@ -38,8 +42,8 @@ class Lease:
     def give_up(self) -> None:
         """Give up the lease for the rest of the term.
 
-        Call this before a transfer of leadership. Voters ignore their promise when the chosen
-        successor asks for votes, and its requests may arrive at any later time.
+        Call this before a transfer of leadership. Followers vote for the chosen successor even
+        while the lease lasts, and its vote requests may arrive at any later time.
         """
         self._given_up = True
 

@@ -21,7 +21,7 @@ class Quorum:
         """The time at which to check the quorum, if we lead."""
 
     def hear(self, peer: NodeId, *, hears: bool) -> None:
-        """Note a message from ``peer``; ``hears`` says whether it has recently heard from us."""
+        """Note a message from ``peer``. ``hears`` is true if our messages reach that peer, too."""
         state = self._state
         if self._leads_term != state.term:
             self._begin_term()
@@ -31,7 +31,7 @@ class Quorum:
             self._contacts[peer] = state.now
 
     def tick(self) -> None:
-        """Step down if no majority was in contact for an election timeout (check quorum, D6)."""
+        """Step down if no majority was in contact for an election timeout (Raft's check quorum)."""
         state = self._state
         self._begin_term()
         if not state.leads or state.now < self.wake_at:

@@ -22,7 +22,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 @dataclass(slots=True)
 class Handover:
-    """A transfer under way, and the client that asked for it."""
+    """A transfer of leadership that is under way, and the client that asked for it."""
 
     source: str
     request: RequestId
@@ -34,7 +34,7 @@ class LeadershipTransfer:
     """The part of a node that hands over leadership.
 
     1. While a transfer is under way the leader begins no writes and no membership changes.
-    2. The target is asked to campaign only once, as soon as its log has caught up with ours.
+    2. When the target's log has caught up with ours, we ask it to campaign. We never ask twice.
     3. The transfer is abandoned after an election timeout; if we still lead, writes resume.
     """
 
@@ -43,7 +43,7 @@ class LeadershipTransfer:
         self._gossip = gossip
         self._lease = lease
         self.handover: Handover | None = None
-        """The transfer under way. While there is one, ``proceed`` may have something to do."""
+        """The transfer under way. While there is one, the node keeps calling ``proceed``."""
         self.wake_at = NEVER
         """The time at which the transfer under way is given up."""
         state.when_leadership_ends.append(self._resume)
@@ -86,9 +86,7 @@ class LeadershipTransfer:
         if handover is None or self._state.now < self.wake_at:
             return
         if handover.asked:
-            self._end(
-                Lost(f"{handover.target} was asked to lead, but there is no news that it does")
-            )
+            self._end(Lost(f"{handover.target} was asked to take over, but the outcome is unknown"))
         else:
             self._end(Unavailable(f"{handover.target} did not catch up in time"))
 

@@ -22,7 +22,7 @@ _CHAINED: Final = Struct(">QQQ")
 
 
 def entry_digest(entry: Entry) -> int:
-    """Return the digest of the entry's session and commands, whatever its position."""
+    """Return the digest of the entry's session and commands; term and index are not hashed."""
     memo = entry.digest_memo
     if not memo:
         memo.append(_digest(repr((entry.session, entry.commands)).encode()))
@@ -58,4 +58,4 @@ def _digest(data: bytes) -> int:
 
 
 _APPLIED_DIGEST: Final = _digest(repr((APPLIED,)).encode())
-"""The precomputed digest of the most common answer: a single ``APPLIED``."""
+"""The precomputed digest of the most common result: one command succeeded and returned nothing."""

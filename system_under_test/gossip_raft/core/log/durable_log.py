@@ -6,7 +6,8 @@ are damaged. A crash can leave only the last write unfinished, so:
 1. A damaged record with no intact record after it is a torn write. It was never reported as
    durable, and is cut off.
 2. A damaged record with an intact one anywhere after it was once durable: ``DamagedLog``.
-3. Damage to the very last record looks exactly like case 1 and is cut off, too.
+3. If the very last record was durable and got damaged later, that cannot be told from a torn write,
+   so it is cut off, too.
 4. Compaction rewrites the log and ends it with a ``Sealed`` record. The new log is synced before it
    replaces the old one, so damage before that record is ``DamagedLog``.
 """
@@ -48,7 +49,10 @@ class SnapshotName:
 
 @dataclass(frozen=True, slots=True)
 class Base:
-    """The second record of a compacted log: its last compacted position, and its snapshot."""
+    """The record that says where a compacted log begins. It directly follows the ``Owner`` record.
+
+    ``position`` is that of the last entry that was dropped; ``snapshot`` replaces those entries.
+    """
 
     position: Position
     snapshot: SnapshotName | None
@@ -66,8 +70,9 @@ Record: TypeAlias = Owner | Base | Sealed | Persist
 class Recovered:
     """The result of replaying a log.
 
-    ``owner`` is ``None`` for a new log. ``end`` is where the intact records end; anything after it
-    is a torn write. ``state`` lacks the snapshot, which is stored separately under ``snapshot``.
+    ``owner`` is the node that the log belongs to, or ``None`` for a new log. ``end`` is where the
+    intact records end; anything after it is a torn write. ``state`` lacks the snapshot, which is in
+    a separate file; ``snapshot`` names that file.
     """
 
     owner: Owner | None
@@ -94,7 +99,8 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
         end: The offset at which the log ends if no record is damaged.
 
     Raises:
-        DamagedLog: A durable record is damaged (see the laws above), or a record is out of place.
+        DamagedLog: A record is out of place, or is damaged in a way that a torn write cannot
+            explain.
     """
     replay = _Replay()
     damaged: int | None = None
@@ -171,27 +177,27 @@ class _Replay:
         """Return why ``record`` cannot come next, or ``None``."""
         if isinstance(record, Owner):
             return (
-                None
-                if self.owner is None
-                else "it names an owner, but an earlier record did so already"
+                None if self.owner is None else "the node that owns this log is named a second time"
             )
         if self.owner is None:
-            return "the first record does not name the owner"
+            return "the log's first record does not name the node that owns the log"
         if isinstance(record, Base):
             return (
                 None
                 if self._records == 1
-                else "it states a base, which only the second record of a log can do"
+                else "only the second record may say where a compacted log begins"
             )
         if isinstance(record, Sealed):
             return None
         base, last = self.base.index, self.base.index + len(self.log)
         if record.truncate_from is not None:
             if not base < record.truncate_from <= last + 1:
-                return f"it drops entries from {record.truncate_from} on, but the last is {last}"
+                return (
+                    f"it drops entries from {record.truncate_from} on, but the log ends at {last}"
+                )
             last = record.truncate_from - 1
         for entry in record.entries:
             if entry.index != last + 1:
-                return f"it appends entry {entry.index} after entry {last}"
+                return f"it appends entry {entry.index} after entry {last}, out of sequence"
             last = entry.index
         return None

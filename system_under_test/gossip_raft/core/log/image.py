@@ -48,10 +48,10 @@ class SessionAnswer:
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """The state of a state machine.
+    """The state of a state machine, as a snapshot stores it.
 
-    ``raw`` holds the raw entries that clients can still read, stripped of all other commands.
-    ``compacted`` counts the raw commands that were dropped.
+    ``raw`` holds the raw entries that clients can still read; each keeps only its ``Raw`` commands
+    (uninterpreted JSON). ``compacted`` counts the older ``Raw`` commands that were dropped.
     """
 
     values: Mapping[str, Value]
@@ -89,7 +89,7 @@ def decode_image(data: bytes) -> Image:
             Compacted(LogIndex(index), commands),
         )
     except (ValueError, TypeError, KeyError, AttributeError) as error:
-        raise MalformedImage(f"not an image: {error}") from error
+        raise MalformedImage(f"cannot decode the snapshot: {error}") from error
 
 
 def _answer(answer: SessionAnswer) -> list[Any]:

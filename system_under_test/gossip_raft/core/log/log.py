@@ -31,13 +31,13 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 
 class Log:
-    """The entries that follow ``base``, without gaps; terms never decrease.
+    """A node's log in memory: entries without gaps, whose terms never decrease.
 
-    Entries up to ``base`` are compacted. Only the position ``base`` itself is still known, and
-    the log counts as holding it. It is ``ORIGIN`` when nothing is compacted.
+    ``base`` is the (term, index) of the last compacted entry, or ``ORIGIN`` if nothing is
+    compacted. That entry is gone, but ``holds(base)`` is still true. ``last`` is the position of
+    the last entry.
 
-    ``last`` is the position of the last entry. Everything but slicing and compacting costs O(1),
-    ``truncate`` O(dropped).
+    Everything but slicing and compacting costs O(1), ``truncate`` O(dropped).
     """
 
     def __init__(self, entries: tuple[Entry, ...], base: Position = ORIGIN) -> None:
@@ -55,7 +55,10 @@ class Log:
 
     @property
     def runs(self) -> tuple[Position, ...]:
-        """Return the log's *runs*: the last position of each term, ascending, from the base on."""
+        """Return the last position of each term in the log, in ascending order.
+
+        A *run* is a stretch of entries with the same term. The last compacted entry still counts.
+        """
         return tuple(self._runs)
 
     def __getitem__(self, index: LogIndex) -> Entry:
@@ -68,7 +71,7 @@ class Log:
 
     def after(self, index: int, entries_max: int) -> tuple[Entry, ...]:
         """Return up to ``entries_max`` entries after ``index``; needs ``index >= base.index``."""
-        assert index >= self.base.index, f"what follows {index} is compacted"
+        assert index >= self.base.index, f"entry {index + 1} was asked for, but is compacted"
         start = index - self.base.index
         return tuple(self._entries[start : start + entries_max])
 
@@ -104,7 +107,10 @@ class Log:
         return self._positions[index - self.base.index]
 
     def found_at(self, index: int) -> Position | None:
-        """Return the position at ``index``; ``None`` if it is before the base or past the end."""
+        """Return the (term, index) at ``index``; ``None`` if the log does not cover that index.
+
+        The log covers its entries, and the last entry that was compacted (``base``).
+        """
         if self.base.index <= index <= self.last.index:
             return self._positions[index - self.base.index]
         return None
@@ -195,7 +201,7 @@ def _bytes_of(entry: Entry) -> int:
 
 
 def operations_of(commands: tuple[LogCommand, ...]) -> int:
-    """Count the commands; each step of a transaction counts as one, since it costs as much."""
+    """Count the operations in ``commands``: one per command, but one per step of a transaction."""
     return sum(len(command.micro) if type(command) is Txn else 1 for command in commands)
 
 

@@ -70,7 +70,7 @@ class Memberships:
             del self._history[0]
 
     def restart(self, membership: Membership, base: LogIndex) -> bool:
-        """Replace the history by ``membership``, in force at index ``base``.
+        """Forget all earlier memberships, and start over with ``membership`` at index ``base``.
 
         Return whether that changed the membership in force.
         """
@@ -106,9 +106,9 @@ def without(membership: Membership, removed: NodeId) -> Membership:
 def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
     """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if undecided.
 
-    Return ``()`` if every status lists all of ``nodes`` as members. Otherwise trust only a leader
-    of the highest term that has committed its whole log, including an entry of that term. Without
-    such a leader, it is still open which log will win.
+    Return ``()`` if every status lists all of ``nodes`` as members. Otherwise trust only the leader
+    of the highest term. Its whole log must be committed, including an entry of that term. Until
+    then, a membership change may still be committed or undone.
     """
     expected = tuple(nodes)
     if statuses and all(set(expected) <= set(s.membership.members) for s in statuses):
@@ -126,9 +126,13 @@ def obstacle_to_loss(
 ) -> str | None:
     """Return why wiping or removing ``node`` is unsafe, or ``None`` if it is safe.
 
-    If ``stays`` is true, the node loses its disk but stays a member; otherwise it is removed.
-    ``sound`` lists the nodes that are running and have lost no data. ``memberships`` has each
-    running node's view; in every view, a majority of the voters must remain in ``sound``.
+    It is safe if a majority of the voters would still be running with all their data.
+
+    Args:
+        node: The node to wipe or remove.
+        memberships: The membership as each running node sees it; all of them are checked.
+        sound: The nodes that are running and have lost no data.
+        stays: True if the node loses its disk but stays a member; false if it is removed.
     """
     for membership in memberships:
         voters = membership.voters
@@ -136,5 +140,7 @@ def obstacle_to_loss(
         counted = [voter for voter in voters if stays or voter != node]
         if 2 * len(left) <= len(counted):
             others = f"only {', '.join(left)}" if left else "none"
-            return f"skipped, because {others} of the other voters would still have all data"
+            return (
+                f"skipped: {others} of the other voters would still have all data, not a majority"
+            )
     return None

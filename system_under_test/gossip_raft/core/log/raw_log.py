@@ -25,10 +25,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """The size of the window of readable raw commands, as a count and in bytes.
+    """The limits on how many of the newest ``Raw`` commands stay readable: a count, and bytes.
 
-    This belongs to the state machine and cannot be configured per node: nodes with different
-    windows would have different states after the same entries.
+    This belongs to the state machine and cannot be configured per node: nodes with different limits
+    would have different states after the same entries.
     """
 
     commands_max: int
@@ -39,9 +39,9 @@ RETENTION: Final = Retention(commands_max=10_000, bytes_max=4 * 1024 * 1024)
 
 
 class RawLog:
-    """The newest raw entries, as many as the window holds.
+    """The newest raw entries, kept for clients to read, up to the size limits of a ``Retention``.
 
-    1. Only the applied entries determine what is kept.
+    1. Nodes that have applied the same entries keep the same ones.
     2. The newest entry is kept, whatever its size, and older ones while there is room. Entries are
        never split.
     3. ``compacted`` counts the commands that were dropped.
@@ -53,7 +53,10 @@ class RawLog:
         entries: Iterable[Entry] = (),
         compacted: Compacted = NOTHING_COMPACTED,
     ) -> None:
-        """Start with ``entries`` (raw commands only); ``compacted`` counts older, dropped ones."""
+        """Start with ``entries``, which must contain only ``Raw`` commands.
+
+        ``compacted`` says how many older commands were already dropped.
+        """
         self._window = window
         self._entries = deque(entries)
         self._commands = sum(len(entry.commands) for entry in self._entries)
@@ -65,7 +68,7 @@ class RawLog:
         return self._entries
 
     def add(self, entry: Entry) -> None:
-        """Keep the raw commands of ``entry``, if it has any."""
+        """Keep the ``Raw`` commands in ``entry``, if any; drop old entries beyond the limits."""
         raw = tuple(command for command in entry.commands if isinstance(command, Raw))
         if not raw:
             return

@@ -3,9 +3,9 @@
 Such a node has forgotten its votes and the log positions that it reported, but messages that carry
 them may still be under way. It takes no part in decisions until these two conditions hold:
 
-1. Every other member has shown that it knows our new incarnation. From then on no member counts a
-   gossip record of an earlier incarnation, and we know the term of every candidate that could still
-   win with a vote that we forgot.
+1. Every other member has shown that it knows our new incarnation. So no member still relies on the
+   log positions that we reported earlier. We have also learned their terms, so any election that a
+   forgotten vote of ours could still decide is for a term that we know.
 2. After that, the leader of our term has announced a commit point in that term, and our log on disk
    reaches it. So we again hold every committed entry that we had acknowledged before.
 
@@ -23,7 +23,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class Recovery:
-    """The part of a node that decides when it may vote and count again after losing its disk."""
+    """The part of a node that decides when it may vote and join quorums again after a disk loss."""
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
@@ -32,7 +32,10 @@ class Recovery:
         self._target: LogIndex | None = None
 
     def hear(self, message: Message) -> None:
-        """Note whether the sender knows our new incarnation. Call this after ``Gossip.hear``."""
+        """Record whether the sender knows the incarnation that we began after losing our disk.
+
+        Call this after ``Gossip.hear``.
+        """
         state = self._state
         if not state.recovering:
             return
@@ -48,7 +51,7 @@ class Recovery:
             self._look_for_target(NodeId(message.source))
 
     def proceed(self) -> None:
-        """End the recovery if both conditions in the module's docstring hold."""
+        """End the recovery once all peers know that we restarted, and our log has caught up."""
         if self._target is not None and self._state.commit >= self._target:
             self._target = None
             if self._all_know_us:  # Others may have joined since the target was set.
@@ -56,14 +59,14 @@ class Recovery:
 
     @property
     def _all_know_us(self) -> bool:
-        """Return whether all current peers have shown that they know our new incarnation."""
+        """Return whether every peer has shown that it knows of our restart after the disk loss."""
         return self._know_us.issuperset(self._state.peers)
 
     def _look_for_target(self, peer: NodeId) -> None:
         """Remember the commit index of ``peer`` as the index that we must reach to recover.
 
-        This happens only if ``peer`` leads our term and has committed in it, and all peers know our
-        new incarnation.
+        This happens only if ``peer`` is the current leader and has committed an entry of its own
+        term, and all peers know our new incarnation.
         """
         state, record = self._state, self._gossip.records.get(peer)
         if self._target is not None or not self._all_know_us:

@@ -65,8 +65,8 @@ NOT_DENIED: Final = (Nanos(0), Nanos(0))
 class Puller:
     """The follower's end of replication.
 
-    1. There is one pull at a time, and a lost one is given up at its deadline. If the source is
-       known to be ahead of us, the pull is retried until then, with exponential backoff.
+    1. There is one pull at a time. If the source is known to be ahead of us, an unanswered pull is
+       repeated with exponential backoff. Every pull is given up at its deadline.
     2. Entries are accepted only in answer to the current pull, and only at the end of our log.
     3. Our log is truncated only if the source's last entry has a higher term than ours.
     4. If the source has compacted the entries that we need, we pull its snapshot in chunks. The
@@ -80,7 +80,7 @@ class Puller:
         self._gossip = gossip
         self._pull: Pull | None = None
         self._lost: Pull | None = None
-        """The last pull that had to be retried; a late answer to it still gives a time sample."""
+        """The last pull that we retried. A late answer still tells us the response time."""
         self._answer_times = RoundTrips()
         self._denied: dict[NodeId, tuple[Nanos, Nanos]] = {}
         self._report = False
@@ -91,7 +91,7 @@ class Puller:
         self._limits_chains = state.config.limits_chains
         self._timeout = state.rules.pull_timeout(state.config.request_timeout_ns)
         self._placed: tuple[object, ...] = ()
-        """The inputs with which ``_is_out_of_place`` last returned false, as a cache key."""
+        """A cache for ``_is_out_of_place``: the last inputs for which it returned false."""
         self._role: Role | None = None
         self._pulls = False
         """The cached value of ``_may_pull``, computed when our role was ``_role``."""
@@ -106,7 +106,7 @@ class Puller:
     # --- requests --------------------------------------------------------------
 
     def report(self) -> None:
-        """Note that our source needs a report: our log position, or a puller's, has changed."""
+        """Note that we must send our sync source new log positions: ours, or those we relay."""
         self._report = True
 
     def request(self) -> None:
@@ -203,7 +203,10 @@ class Puller:
         return record is not None and record.last > self._state.log.last
 
     def _is_due_by_now(self, pull: Pull) -> bool:
-        """Return whether ``pull`` was waiting for new entries, which its source now has."""
+        """Return whether ``pull`` is a long poll whose answer should now be on its way.
+
+        That is so once gossip shows that the source has entries that we lack.
+        """
         return (
             pull.patience is None
             and self._is_ahead(pull.source)
@@ -317,8 +320,7 @@ class Puller:
     # --- source ----------------------------------------------------------------
 
     def _choose_source(self) -> None:
-        """Choose the node to pull from: the leader if it is within reach, else another
-        (PROTOCOL D3)."""
+        """Choose the node to pull from; the leader is preferred if reachable (PROTOCOL D3)."""
         rules, records, last = self._state.rules, self._gossip.records, self._state.log.last
         current, leader = self.source, self._state.leader
         if leader is not None and self._usable(leader):
@@ -377,7 +379,7 @@ class Puller:
         return is_there and self._state.now >= until
 
     def _overtaken(self, source: NodeId) -> bool:
-        """Return whether to leave ``source`` for the leader or for a better source in the chain."""
+        """Return whether to switch from ``source`` to the leader, or to another better source."""
         leader, limits_chains = self._state.leader, self._limits_chains
         if leader is None or (leader == source and not limits_chains):
             return False
@@ -410,9 +412,9 @@ class HeldPull:
     """A pull that this node has received and not yet answered (a long poll).
 
     Attributes:
-        term: The term of its sender.
-        deadline: The latest time to answer. It starts as the wait that the puller allows, and moves
-            earlier when our commit point gets ahead of the puller's.
+        term: The puller's term.
+        deadline: The time by which we must answer: at first the end of the wait that the puller
+            allows. It moves earlier when our commit point gets ahead of the puller's.
         matched: True if both logs had the same end when the pull arrived.
     """
 
@@ -424,7 +426,7 @@ class HeldPull:
 
 
 class Source:
-    """The source's end of replication: any node answers pulls from its log, whatever its role.
+    """The part of a node that answers other nodes' pulls. Every node does so, whatever its role.
 
     1. An answer is built just before it is sent, so it never contains entries that were truncated
        while the pull waited.
@@ -439,7 +441,7 @@ class Source:
         """Our last position, commit index and term when the waiting pulls were last checked."""
         self.wake_at = NEVER
         self.is_asked = False
-        """True if ``answer`` may have work to do."""
+        """True if pulls or snapshot transfers may be pending; then ``answer()`` must be called."""
 
     def on_pull(self, message: Message, asked: PullEntries) -> None:
         """Hold a pull until there is something new to send, replacing the sender's older one."""
@@ -495,7 +497,7 @@ class Source:
         log, snapshot, rules = self._state.log, self._state.snapshot, self._state.rules
         asked = pull.asked
         if asked.last.index < log.base.index:
-            assert snapshot is not None, "only a snapshot replaces entries"
+            assert snapshot is not None, "the log is compacted, but there is no snapshot"
             return PullTooOld(log.last, snapshot.position)
         held = log.found_at(asked.last.index)
         if not rules.holds_what_is_asked(asked.last, held, matched=pull.matched):

@@ -12,7 +12,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class SnapshotReceiver:
-    """The receiving end.
+    """The receiving end of a snapshot transfer: it joins the chunks.
 
     1. A chunk is accepted only if it begins where the previous one ended. Received chunks are kept,
        so a transfer resumes after a loss, even from another source: snapshots at the same position
@@ -34,9 +34,10 @@ class SnapshotReceiver:
             self.position = position
 
     def is_wanted(self, source: NodeId) -> bool:
-        """Return whether ``source`` is the node whose snapshot we need.
+        """Return whether a pull from ``source`` must ask for a snapshot rather than for entries.
 
-        We ask other nodes for entries instead, since they may not have compacted them yet.
+        That holds only for the node last passed to ``want``. Any other node may still have the
+        entries that we lack.
         """
         return self._source == source
 
@@ -51,7 +52,11 @@ class SnapshotReceiver:
         return is_same and chunk.offset == len(self._image)
 
     def add(self, chunk: SnapshotChunk) -> bool:
-        """Add ``chunk`` and return whether it fits; if not, discard the partial image."""
+        """Add ``chunk`` to the snapshot received so far, and return whether it was accepted.
+
+        If it is empty or has the wrong offset, or the finished image has the wrong size or digest,
+        discard everything received.
+        """
         first = self._first
         if first is None or not _is_same(first, chunk):
             self._first = first = chunk
@@ -100,7 +105,7 @@ class _Serving:
 
 
 class SnapshotSource:
-    """The sending end.
+    """The sending end of snapshot transfers: it serves chunks to the nodes that pull them.
 
     A transfer continues with the snapshot that it began with, even if we take a newer one. We
     forget the transfer if the puller is silent for twice the longest election timeout.

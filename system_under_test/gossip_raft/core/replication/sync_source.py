@@ -28,7 +28,7 @@ class Chains:
     Attributes:
         members: All members, in an order that all nodes agree on. If a node has too many children,
             those that come last in this order must find another source.
-        sources: The source of each node that is not suspected, our own choice included.
+        sources: The node that each node pulls from. We are included; unreachable nodes are not.
         leader: The root, which pulls from nobody.
         children_max, depth_max: ``None`` means no limit; the leader's children have depth 1.
         children: The nodes that pull from each node, in the order of ``members``.
@@ -51,15 +51,18 @@ class Chains:
         object.__setattr__(self, "children", children)
 
     def has_room(self, node: NodeId, child: NodeId) -> bool:
-        """Return whether ``node`` has room for ``child``, which may be its child already."""
+        """Return whether ``child`` may pull from ``node`` within the limit ``children_max``.
+
+        If it already does, it is not counted twice.
+        """
         children = self.children.get(node, ())
         return self.rules.has_room_for_child(len(children) - (child in children), self.children_max)
 
     def place(self, node: NodeId) -> int | None:
-        """Return how many steps ``node`` is below the leader.
+        """Return the number of hops from ``node`` to the leader, or ``None`` for a bad chain.
 
-        Return ``None`` if its chain does not reach the leader, or exceeds ``children_max`` or
-        ``depth_max``.
+        A chain is bad if it does not reach the leader, or is longer than ``depth_max``. It is also
+        bad if a node in it is not among the first ``children_max`` nodes that pull from its source.
         """
         depth = 0
         while node != self.leader:
@@ -93,10 +96,13 @@ def choose_within_limits(
 ) -> NodeId:
     """Choose a source among ``usable`` for the node ``own``, whose log ends at ``last``.
 
-    ``usable`` must include the leader, which is chosen if it has room for another child. Otherwise
-    keep the current source, unless it breaks a limit or an equally good source has a much shorter
-    round trip (``distances``). Otherwise take the best source with room: fewest hops from the
-    leader, then nearest, then fewest children. If no node has room, return the leader anyway.
+    ``usable`` must include the leader. In order of preference, the result is:
+
+    1. The leader, if it has room for another child.
+    2. The current source, unless it breaks a limit or an equally good source has a much shorter
+       round trip (``distances``).
+    3. The best source with room: fewest hops from the leader, then nearest, then fewest children.
+    4. The leader, although it has no room.
     """
     leader, current = chains.leader, chains.sources.get(own)
     if chains.has_room(leader, own):

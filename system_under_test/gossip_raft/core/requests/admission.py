@@ -46,7 +46,10 @@ class Admission:
         self._state = state
 
     def refuses(self, request: PutEntries | ReadKeys) -> Unavailable | None:
-        """Return why every node, whatever its role, should refuse ``request``, or ``None``."""
+        """Return a refusal if ``request`` is too large or has expired, else ``None``.
+
+        These checks do not depend on the node's role.
+        """
         rules, config = self._state.rules, self._state.config
         if isinstance(request, PutEntries):
             size = bytes_of_commands(request.commands)
@@ -60,7 +63,10 @@ class Admission:
         return None
 
     def refuses_write(self, put: PutEntries, waiting: int) -> Unavailable | None:
-        """Return why a leader with ``waiting`` writes should refuse ``put``, or ``None``."""
+        """Return a refusal if the leader cannot take the write ``put`` now, else ``None``.
+
+        ``waiting`` is the number of writes that it has accepted but not yet answered.
+        """
         state, config = self._state, self._state.config
         if state.disk_is_full:
             return Unavailable("the disk is full")
@@ -79,7 +85,7 @@ class Admission:
         return None
 
     def refuses_read(self, waiting: int) -> Unavailable | None:
-        """Return why a leader with ``waiting`` reads should refuse another, or ``None``."""
+        """Return a refusal if too many reads are pending (``waiting`` of them), else ``None``."""
         if self._state.rules.has_room(waiting, self._state.config.reads_waiting_max):
             return None
         return _overloaded(f"{waiting} reads are waiting")

@@ -32,8 +32,8 @@ from hearsay.system_under_test.names import Nanos, NodeId
 class WaitingRead:
     """A read that waits for its answer.
 
-    1. Only heartbeats with a request ID of at least ``after`` can confirm the read, because only
-       they were sent after it arrived.
+    1. ``after`` is the first request ID that the leader used once the read had arrived. Heartbeats
+       with lower IDs are older than the read, so they cannot confirm it.
     2. ``index`` is the commit index to wait for, once the leader knows one.
     """
 
@@ -49,9 +49,8 @@ class Reads:
     """The part of a node that answers reads.
 
     A linearizable read is answered only if, at some instant after it arrived, a majority regarded
-    this node as the leader of its term, so no other node could have committed anything newer.
-    Usually the node asks that majority; a read with ``Consistency.LEASE`` may rely on the lease
-    instead.
+    this node as the current leader, so no other node could have committed anything newer. Usually
+    the node asks that majority; a read with ``Consistency.LEASE`` may rely on the lease instead.
     """
 
     def __init__(self, state: NodeState, machine: StateMachine, gossip: Gossip) -> None:
@@ -95,7 +94,7 @@ class Reads:
         state.outbox.answer(message.source, message.request, answer)
 
     def on_heartbeat_reply(self, message: Message) -> None:
-        """Count the reply as confirming our leadership, if sent in our term (PROTOCOL D7)."""
+        """Count the reply as confirming our leadership if the peer is in our term (PROTOCOL D7)."""
         state = self._state
         if not state.leads or not state.rules.is_confirmation(message, state.term):
             return
@@ -109,7 +108,7 @@ class Reads:
         self._confirmed[peer] = max(self._confirmed.get(peer, RequestId(0)), message.request)
 
     def tick(self) -> None:
-        """Give up expired reads. If others still wait, resend the heartbeats that confirm them."""
+        """Refuse expired reads. If any reads remain, send new heartbeats to confirm them."""
         if self.waiting:
             self._give_up_late()
         if self.waiting:
@@ -173,7 +172,10 @@ class Reads:
         return self.waiting[-1].after > self._round and self._is_confirmed(self._round)
 
     def _note_index(self) -> None:
-        """Set the commit index that new reads wait for, once the leader knows what is committed."""
+        """Give each read that lacks one the commit index that it must wait for.
+
+        Do nothing until the leader has committed an entry of its own term.
+        """
         state = self._state
         if not state.rules.knows_commit_point(state.commit_point, state.term):
             return

@@ -48,7 +48,8 @@ class Waiter:
 class Writes:
     """The part of a node that handles writes.
 
-    1. Success is reported only for the exact entry, (term, index), once it is applied.
+    1. Success is reported only once the write's own entry is applied; another leader's entry at the
+       same index does not count.
     2. When leadership ends, waiting clients get ``Lost``: their writes may or may not take effect.
     3. A refused write was never appended, and an appended write is never refused.
     """
@@ -64,7 +65,7 @@ class Writes:
         state.when_leadership_ends.append(self._abandon)
 
     def on_put(self, message: Message, put: PutEntries) -> None:
-        """Append a write, unless it is a repeat, and let its client wait for the result."""
+        """Append a write, unless it is a repeat. The client is answered once it is applied."""
         state, session = self._state, put.session
         if not state.leads:
             self._refer(message, put)
@@ -81,7 +82,7 @@ class Writes:
             known = Position(entry.term, entry.index)
             self._pending[session.client] = (session.sequence, known)
         elif isinstance(known, Position) and not self._has_room():
-            known = Lost("overloaded: too many clients wait, but the write is in progress")
+            known = Lost("overloaded: too many clients are waiting; the write may still commit")
         if put.acknowledge_to is not None:
             state.outbox.answer(message.source, message.request, Forwarded(state.id))
         deadline = deadline_of(put, state.now)
@@ -119,8 +120,9 @@ class Writes:
     def _known(self, session: Session) -> Results | Lost | Position | None:
         """Look up a request that may be a retry.
 
-        Return its answer if it was applied or is outdated, its log position if it is appended but
-        not yet applied, and ``None`` if it is new.
+        Return ``Results`` if it was applied, and its log position if it is appended but not yet
+        applied. Return ``Lost`` if its client has since sent a newer request, and ``None`` if it is
+        new.
         """
         rules = self._state.rules
         first = self._machine.answer_of(session.client)

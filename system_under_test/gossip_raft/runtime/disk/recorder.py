@@ -1,4 +1,4 @@
-"""Write ``trace.jsonl``: what the node did, as ``histories.cluster.trace`` reads it."""
+"""Write a node's events to ``trace.jsonl``, in the format of ``histories.cluster.trace``."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ _SHAPES: Final[dict[type[TraceEvent], tuple[str, tuple[str, ...]]]] = {
 
 
 class TraceRecorder:
-    """Implements the port ``Recorder`` on a file that is continued when the node restarts.
+    """Implements ``ports.Recorder`` by appending to one file, across restarts of the node.
 
-    Each ``record`` is one write of whole lines. The kernel has them when ``record`` returns, so
-    they survive the death of the process, though not of the machine.
+    Each ``record`` is one write of whole lines. The operating system has them when ``record``
+    returns, so they survive the death of the process, though not of the machine.
     """
 
     def __init__(
@@ -102,8 +102,8 @@ def _line(event: TraceEvent, at: int) -> bytes:
 def _cut_unfinished_line(file: int) -> None:
     """Cut off everything after the last newline.
 
-    A node that is killed during a write can leave half a line, and has not acted on that event yet.
-    Without this cut, the next line would be appended to the half line.
+    A node that is killed during a write can leave half a line, to which the next line would be
+    appended. The cut is safe, because a node acts on an event only after it is fully written.
     """
     end = os.fstat(file).st_size
     block = 65536

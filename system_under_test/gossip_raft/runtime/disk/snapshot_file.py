@@ -64,7 +64,7 @@ def read_snapshot(directory: Path, name: SnapshotName) -> Snapshot:
     """
     file = snapshot_path(directory, name.index)
     if not file.exists():
-        raise CorruptLog(file, 0, "the log's initial snapshot is missing")
+        raise CorruptLog(file, 0, "the snapshot that the log starts from is missing")
     data = file.read_bytes()
     payload = payload_at(data, 0)
     if payload is None or zlib.crc32(data) != name.file_digest:

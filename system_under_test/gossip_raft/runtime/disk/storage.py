@@ -57,10 +57,13 @@ CROWDED_MAX: Final = Nanos(1_000_000)
 
 A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
 handing it to a thread would take longer. But if the last write ended less than ``CROWDED_MAX`` ago,
-it runs in a thread, so that the event loop can batch the next writes meanwhile.
+even a small write runs in a thread, so that the event loop can batch the next writes meanwhile.
 """
 BALLAST_BYTES: Final = 4 * 1024 * 1024
-"""The size of the ballast: a file deleted when the disk is full, to make room for term and vote."""
+"""The size of the *ballast*, a file that reserves disk space.
+
+It is deleted when the disk is full, so that the node can still write its term and vote.
+"""
 RETRY_S: Final = 0.5
 _IS_FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 _APPEND: Final = os.O_RDWR | os.O_CREAT | os.O_APPEND
@@ -105,17 +108,17 @@ class DataDirectory:
 
 
 class FileStorage:
-    """Implements the port ``Storage`` on files in ``directory``.
+    """Implements ``ports.Storage`` on files in ``directory``.
 
     1. One ``persist`` is one contiguous write and one fdatasync. It runs in a thread, unless syncs
        are fast and writes are infrequent. A ``persist`` with a snapshot writes two new files, the
        snapshot and a new log, and renames each into place once it is on disk.
     2. The callback ``durable`` is called on the event loop once the write is on disk, possibly
        before ``persist`` returns.
-    3. After a failed write or sync nothing is written any more, and ``on_error`` is called once, on
-       the event loop. Nobody can know what a failed sync left on disk, and a second sync may
-       wrongly report success (Rebello et al., ATC 2020).
-    4. Only a write that fails because the disk is full is undone and retried, as none of it was
+    3. After a failed write or sync (except as in 4) nothing is written any more, and ``on_error``
+       is called once, on the event loop. Nobody can know what a failed sync left on disk, and a
+       second sync may wrongly report success (Rebello et al., ATC 2020).
+    4. A write that fails because the disk is full is undone and retried, as none of it was
        synced. ``on_full`` is called on the event loop when the disk becomes full and when it has
        room again. Meanwhile, writes use the space freed by deleting a reserve file, the *ballast*.
     5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for recovery from
@@ -235,7 +238,7 @@ class FileStorage:
     # --- loading ---------------------------------------------------------------
 
     def _open(self) -> bool:
-        """Open the log and read the state from it. Return whether the directory was empty."""
+        """Open the log and read the state from it. Return true if the log is new or empty."""
         file = self._directory.wal
         if not file.exists():
             self._check_is_new()
@@ -381,7 +384,7 @@ class FileStorage:
                 raise _translated(error) from error
 
     def _take_ballast(self) -> bool:
-        """Create the ballast file and reserve its space; return false if the disk is too full."""
+        """Create the ballast, a file that reserves space; return false if the disk is too full."""
         try:
             file = self._files.open(self._directory.ballast, os.O_RDWR | os.O_CREAT)
         except OSError as error:

@@ -65,7 +65,10 @@ def encode_owner(owner: Owner) -> wire.Owner:
 
 
 def persist_record(persist: Persist, offset: int) -> bytes:
-    """Encode ``persist`` as the record at file ``offset``, leaving out snapshot and compaction."""
+    """Encode ``persist`` as a log record, to be written at byte ``offset`` of the file.
+
+    Its fields ``snapshot`` and ``compact_to`` are not part of the record.
+    """
     return frame(offset, _encode(persist))
 
 
@@ -94,8 +97,8 @@ def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
     """Yield (offset, record) for each valid record, up to the first damaged one.
 
     At a damaged record, yield (offset, ``None``). If a valid record follows anywhere, also yield
-    its offset with a placeholder, so that the caller can tell corruption from an unfinished last
-    write.
+    its offset with a dummy ``Sealed`` record, so that the caller can tell corruption from an
+    unfinished last write.
     """
     offset = 0
     while offset < len(data):
@@ -145,7 +148,7 @@ def _next_valid(data: bytes, start: int) -> int | None:
 
 
 def _encode(record: Record) -> wire.Record:
-    """Convert ``record`` to protobuf; the snapshot and compaction of a ``Persist`` are left out."""
+    """Convert ``record`` to protobuf, omitting ``Persist.snapshot`` and ``Persist.compact_to``."""
     match record:
         case Owner():
             return wire.Record(owner=encode_owner(record))

@@ -55,7 +55,7 @@ class LetLive(Struct, frozen=True, tag_field="do", tag="let-live"):
 
 
 class Look(Struct, frozen=True, tag_field="do", tag="look"):
-    """A command that changes nothing, sent to get the node's ``Done`` report."""
+    """A command that only fetches the node's clock offset and fault counter (see ``Done``)."""
 
 
 Command: TypeAlias = Impose | Lift | HealClock | LosePower | CrashAt | LetLive | Look

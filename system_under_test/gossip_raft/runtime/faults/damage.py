@@ -25,7 +25,7 @@ def flip_bit(directory: Path, rng: random.Random) -> Evidence:
     """Flip one random bit in the log or the snapshot; return which record or snapshot was hit.
 
     The last record is never hit. Damage there looks like an unfinished write (law 3 of
-    ``core.log.durable_log``), so the node could not notice that it has lost data.
+    ``core.log.durable_log``), so the node would drop the record without noticing the loss.
     """
     log = directory / WAL
     data = log.read_bytes()
@@ -34,7 +34,8 @@ def flip_bit(directory: Path, rng: random.Random) -> Evidence:
     parts = max(0, len(records) - 1) + len(snapshots)
     if not parts:
         return Evidence(
-            "damaged nothing: the loss of the last record would go unnoticed", effect=False
+            "damaged nothing: a flip in the log's only record would pass for a torn write",
+            effect=False,
         )
     at = rng.randrange(parts)
     if at >= len(records) - 1:
@@ -43,7 +44,7 @@ def flip_bit(directory: Path, rng: random.Random) -> Evidence:
         return Evidence("flipped a bit of the snapshot", effect=True)
     start, end = records[at]
     flip(log, rng.randrange(start, end), rng.randrange(8))
-    return Evidence(f"flipped a bit of record {at} of {len(records)}", effect=True)
+    return Evidence(f"flipped a bit of log record {at} of {len(records)}", effect=True)
 
 
 def lose_disk(directory: Path) -> Evidence:

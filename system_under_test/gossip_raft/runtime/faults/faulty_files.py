@@ -36,7 +36,7 @@ class FaultyFiles(Files):
         self.hindered = 0
         """The number of operations that a condition has slowed or failed."""
         self._room = 0
-        """The number of bytes that can still be written while the disk is full."""
+        """The bytes that were freed since the disk became full, and that writes may still use."""
         self._synced: dict[int, int] = {}
         """The number of synced bytes of each open file, by file descriptor."""
 
@@ -55,7 +55,7 @@ class FaultyFiles(Files):
                 self._fails_next_sync &= self._holds(FailingSync)
 
     def lose_power(self, *, torn: bool) -> None:
-        """Drop unsynced data and kill this process; if ``torn``, keep the first half of it."""
+        """Drop each file's unsynced bytes (if ``torn``, their second half); kill this process."""
         with self._lock:  # Never released, so that nothing more is written.
             for file, synced in self._synced.items():
                 size = os.fstat(file).st_size

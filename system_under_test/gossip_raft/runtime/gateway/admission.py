@@ -55,7 +55,7 @@ class RequestLimiter:
             await self._app(scope, receive, send)
             return
         if self._requests >= self._requests_max and not self._give_up_one():
-            refusal = self._refusal(f"{self._requests:,} requests are in progress")
+            refusal = self._refusal(f"overloaded with {self._requests:,} requests; try again later")
             await refusal(scope, receive, send)
             return
         held = 0

@@ -137,7 +137,7 @@ _NUMBER: Final = re.compile("[0-9]{1,18}")
 
 @dataclass(frozen=True, slots=True)
 class RawObjects:
-    """The ``/put_all`` objects still in a log, in order; ``first`` counts the compacted ones."""
+    """The ``/put_all`` objects in a log; ``first`` is the number of older ones compacted away."""
 
     first: int
     texts: tuple[str, ...]
@@ -210,7 +210,7 @@ class GatewayService:
 
         Raises:
             BadRequest: The key is not valid.
-            KeyReused: It belongs to another request.
+            KeyReused: This idempotency key was already used for different commands.
         """
         return await self._idempotent.execute(key, request)
 
@@ -222,7 +222,7 @@ class GatewayService:
             answer = await self._connections.ask(message, ASK_TIMEOUT_S)
         except (NotConnected, NoAnswer):
             return None
-        assert isinstance(answer.body, ClientReply), f"the codec let {answer.body} through"
+        assert isinstance(answer.body, ClientReply), f"not a reply to a client: {answer.body}"
         if isinstance(answer.body, Status):
             await self._learn(answer.body)
         return answer.body
@@ -237,7 +237,7 @@ class GatewayService:
         return statuses
 
     async def log(self) -> RawObjects | None:
-        """Return the ``/put_all`` objects of the first node that answers; ``None`` if none does."""
+        """Return the objects stored by ``/put_all``, from any node; ``None`` if none answers."""
         for node in self._connections.nodes:
             raw = await self._log_of(node)
             if raw is not None:
@@ -265,7 +265,7 @@ class GatewayService:
             self._idle.clear()  # Idle sessions do not know the new nodes.
 
     async def _look(self) -> None:
-        """Ask one node after the other for the cluster's membership, for ever."""
+        """Ask the nodes in turn for the cluster's membership, in an endless loop."""
         while True:
             for node in self._connections.nodes:
                 await self.ask(node, GetStatus())
@@ -411,7 +411,7 @@ class GatewayHttp:
             return _problem(503, "no node answers", retry_after_s=1)
         first = raw.first if asked is None else int(asked)
         if first < raw.first:
-            problem = f"objects before number {raw.first} are no longer kept"
+            problem = f"the first {raw.first} objects of the log are no longer kept"
             return _json(410, {"error": problem, "first": raw.first})
         texts = raw.texts[first - raw.first :]
         response = Response(f"[{','.join(map(_as_json, texts))}]", media_type="application/json")
@@ -515,7 +515,7 @@ async def serve(configuration: Configuration, timeouts: SessionTimeouts) -> Chil
     """Run the gateway of ``configuration`` until SIGTERM.
 
     Raises:
-        ConfigurationError: It names no gateway, or a certificate is missing.
+        ConfigurationError: The configuration has no gateway address, or a certificate is missing.
         PortInUse: The gateway's address cannot be listened on.
     """
     if configuration.gateway is None:

@@ -51,7 +51,7 @@ class IdempotentRequests:
 
         Raises:
             BadRequest: The key is not 1 to 255 visible ASCII characters.
-            KeyReused: It belongs to another request.
+            KeyReused: The key was already used for different commands.
         """
         if not _KEY.fullmatch(key):
             raise BadRequest("Idempotency-Key must be 1 to 255 visible ASCII characters")

@@ -16,9 +16,10 @@ HOSTS: Final = frozenset({"127.0.0.1", "localhost"})
 
 
 class OwnPagesOnly:
-    """ASGI middleware in front of ``app`` that refuses requests from pages of other sites.
+    """ASGI middleware that refuses cross-site requests, which other sites can make a browser send.
 
-    Refused requests get the response ``refusal(status, reason)``. ``host`` is this server's name.
+    The constructor takes the ``app`` to protect, a function ``refusal(status, reason)`` that makes
+    the error response, and this server's name, ``host``.
     """
 
     def __init__(self, app: ASGIApp, refusal: Callable[[int, str], ASGIApp], host: str) -> None:
@@ -46,8 +47,8 @@ def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str]
         return 421, f"The Host header must name {' or '.join(sorted(hosts))}."
     origin = headers.get("origin")
     if origin is not None and origin.lower().partition("://")[2] != host:
-        return 403, "A page of another site made this request."
+        return 403, "Requests from web pages of other sites are refused."
     is_link = scope["method"] in {"GET", "HEAD"} and headers.get("sec-fetch-mode") == "navigate"
     if headers.get("sec-fetch-site", "none") not in {"none", "same-origin"} and not is_link:
-        return 403, "A page of another site made this request."
+        return 403, "Requests from web pages of other sites are refused."
     return None

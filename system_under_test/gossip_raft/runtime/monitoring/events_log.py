@@ -11,7 +11,7 @@ log = logging.getLogger(__name__)
 
 
 class LoggedRecorder:
-    """Implements the port ``Recorder``, and also logs when the node changes its role or stops."""
+    """Implements ``ports.Recorder``, and also logs when the node changes its role or stops."""
 
     def __init__(self, recorder: Recorder) -> None:
         self._recorder = recorder

@@ -49,9 +49,9 @@ class NodeMetrics:
 
         self._up = gauge("up", "1 while the node runs, else 0.")
         self._term = gauge("term", "Current term of the node.")
-        self._role = gauge("role", "1 for the node's role, 0 for others.", "role")
+        self._role = gauge("role", "1 for the node's current role, 0 for other roles.", "role")
         self._index = gauge(
-            "log_index", "Index of the log's last, committed and applied entry.", "point"
+            "log_index", "Log indexes: last entry, commit point, last applied entry.", "point"
         )
         self._age = gauge("gossip_age_seconds", "Seconds since the last news of the peer.", "peer")
         self._rpcs = counter("rpcs_served", "Calls served, by status code.", "method", "code")
@@ -134,7 +134,7 @@ class NodeMetrics:
 
 
 class MeteredNetwork:
-    """Implements the port ``Network`` and counts the messages sent."""
+    """Implements ``ports.Network`` and counts the messages sent."""
 
     def __init__(self, network: Network, metrics: NodeMetrics) -> None:
         self._network = network
@@ -146,7 +146,7 @@ class MeteredNetwork:
 
 
 class MeteredStorage:
-    """Implements the port ``Storage`` and times each write."""
+    """Implements ``ports.Storage`` and times each write."""
 
     def __init__(self, storage: Storage, metrics: NodeMetrics) -> None:
         self._storage = storage
@@ -167,7 +167,7 @@ class MeteredStorage:
 
 
 class MeteredRecorder:
-    """Implements the port ``Recorder`` and counts the events."""
+    """Implements ``ports.Recorder`` and counts the events."""
 
     def __init__(self, recorder: Recorder, metrics: NodeMetrics) -> None:
         self._recorder = recorder

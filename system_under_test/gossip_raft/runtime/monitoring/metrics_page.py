@@ -1,8 +1,8 @@
 """Serve ``GET /metrics``, the only page that a node serves over HTTP.
 
-It is written by hand because the server in Prometheus' client library does TLS handshakes in a
-single thread, so one silent caller blocks all others. Importing a web framework would take a third
-of a node's startup time.
+This module has its own small HTTP server. The one in Prometheus' client library does TLS handshakes
+in a single thread, so one silent caller blocks all others. Importing a web framework would take a
+third of a node's startup time.
 """
 
 from __future__ import annotations

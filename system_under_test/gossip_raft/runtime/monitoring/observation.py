@@ -52,7 +52,7 @@ class Observation:
         """Serve on ``address``; if ``security`` is given, require a certificate of the cluster.
 
         Raises:
-            PortInUse: It cannot be listened on.
+            PortInUse: The address cannot be listened on.
         """
         logging.getLogger().addHandler(self._log_counter)
         context = None if security is None else security.http_context()

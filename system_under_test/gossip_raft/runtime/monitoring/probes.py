@@ -1,7 +1,7 @@
 """Serve gRPC health and reflection beside a node's own service, for tools that probe it.
 
-Their libraries are imported at the first request, which most nodes never get: importing them would
-take a fifth of a node's startup time.
+The libraries for both services are imported at the first request, which most nodes never get.
+Importing them earlier would take a fifth of a node's startup time.
 """
 
 # ruff: noqa: PLC0415  Imports are inside functions on purpose: see above.

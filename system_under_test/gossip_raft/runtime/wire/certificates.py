@@ -7,8 +7,8 @@
 1. The authority signs for this cluster only, so a certificate of another cluster is worth nothing
    here, whatever name it has.
 2. A node may send messages only under the common name of its certificate (``security.objection``).
-   The certificate has the same name as a host name, so that a caller can verify which node it has
-   reached, even through a proxy.
+   The certificate also lists that name as a DNS name (subject alternative name), so that a caller
+   can verify which node it has reached, even through a proxy.
 3. Keys are EC P-256 (RFC 5480), readable by their owner only.
 """
 
@@ -60,7 +60,10 @@ def make_certificates(
     names = [*nodes, CLIENTS]
     for name in names:
         if len(name) > _COMMON_NAME_MAX or name in (AUTHORITY, LOOPBACK):
-            raise CertificatesFailed(f"a node with certificates cannot be named {name!r}")
+            raise CertificatesFailed(
+                f"a node with certificates cannot be named {name!r}: the name is reserved, "
+                f"or longer than {_COMMON_NAME_MAX} characters"
+            )
     # A machine may be named like a node, but only that node's certificate may have the name.
     shared = sorted({LOOPBACK, *hosts} - {name.lower() for name in names})
     try:
@@ -77,7 +80,7 @@ def make_certificates(
 
 @contextmanager
 def _locked(directory: Path) -> Iterator[None]:
-    """Lock ``directory``, so that nodes that start at once do not each create an authority."""
+    """Lock ``directory``, so that nodes starting together create only one certificate authority."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

@@ -106,7 +106,7 @@ class Connections:
             CodecError: It cannot be encoded, and never left.
         """
         request = self.codec.encode(message)
-        assert isinstance(request, WireRequest), f"{message.body} is not a question"
+        assert isinstance(request, WireRequest), f"{message.body} is not a request"
         if (size := request.ByteSize()) > MESSAGE_BYTES_MAX:
             problem = (
                 f"the message has {size:,} bytes, but at most {MESSAGE_BYTES_MAX:,} are allowed"

@@ -122,7 +122,7 @@ _CONSISTENCY_FROM_WIRE: Final[dict[int, Consistency]] = {
 }
 
 _RECORDS_MAX: Final = 256
-"""The limit on cached decoded records; non-members could send any number of node names."""
+"""The size limit of the gossip cache: it has one record per node name, and names can be made up."""
 
 
 class GossipRecords:
@@ -213,7 +213,7 @@ class Codec:
         )
 
     def acknowledgement(self, ack: Message) -> wire.AckEntriesReply:
-        """Return the gateway's reply to the AckEntriesRPC ``ack``; it exists only on the wire."""
+        """Return the gateway's protobuf reply to ``ack``. No ``Message`` type exists for it."""
         return wire.AckEntriesReply(
             envelope=wire.Envelope(
                 cluster=self.cluster,

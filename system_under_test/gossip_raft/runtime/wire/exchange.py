@@ -28,11 +28,11 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
 from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call, Respond, parse_request
 
 FRAME_BYTES_MAX: Final = 256 * 1024
-"""The size limit of a batch of questions or answers; a single one may be larger."""
+"""The size limit of a batch of requests or replies; a batch of only one may exceed it."""
 UNREAD_MAX: Final = 1_000
 """The server stops reading a client's questions while more answers than this wait to be sent."""
 _OVERHEAD: Final = 64
-"""The most bytes that a question or an answer adds to its payload, apart from error details."""
+"""The most bytes that the envelope of a request or reply takes, apart from error details."""
 _CODES: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
 
 log = logging.getLogger(__name__)
@@ -137,7 +137,7 @@ class Asker:
             await self._stream.write(wire.Questions(questions=frame).SerializeToString())
 
     async def _read(self) -> None:
-        code, details = grpc.StatusCode.UNAVAILABLE, "the stream has ended"
+        code, details = grpc.StatusCode.UNAVAILABLE, "the stream ended before the answer came"
         try:
             while not isinstance(data := await self._stream.read(), _END):
                 for answer in wire.Answers.FromString(data).answers:
@@ -145,7 +145,7 @@ class Asker:
         except grpc.aio.AioRpcError as error:
             code, details = error.code(), error.details() or ""
         except DecodeError:
-            code, details = grpc.StatusCode.INTERNAL, "cannot parse the data as Answers"
+            code, details = grpc.StatusCode.INTERNAL, "cannot parse the server's answers"
             self._stream.cancel()
         finally:
             for number in list(self._waiting):
@@ -163,7 +163,7 @@ class Asker:
             reply.set_exception(grpc.aio.AioRpcError(code, details=details))
 
     def _end(self, number: int) -> asyncio.Future[bytes] | None:
-        """Forget a question; return its future, or ``None`` if nobody waits for it any more."""
+        """Forget the pending request ``number``; return its future, or ``None`` if nobody waits."""
         asked = self._waiting.pop(number, None)
         if asked is None:
             return None
@@ -226,7 +226,7 @@ class Answerer:
                 call.give_up()
 
     def stop(self) -> None:
-        """Read no more questions."""
+        """Stop reading new requests from the stream."""
         if not self._stopped.done():
             self._stopped.set_result(None)
 
@@ -240,7 +240,7 @@ class Answerer:
     def _take(self, question: wire.Question) -> None:
         number = question.number
         if number in self._waiting:
-            raise CodecError(f"question {number} was asked twice")
+            raise CodecError(f"request number {number} is already in use on this stream")
         respond = partial(self._respond, number)
         call = self._begin(question.method, question.request, self._speaker, respond)
         if not call.is_over:

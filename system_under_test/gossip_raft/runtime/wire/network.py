@@ -1,4 +1,4 @@
-"""Implement the port ``Network`` of a live node: messages become gRPC calls.
+"""Implement ``ports.Network`` of a live node: messages become gRPC calls.
 
 An outgoing request becomes a call, and the call's reply is delivered to the node as a message. An
 incoming call is delivered as a request, and stays open until the node sends a reply with the same
@@ -50,7 +50,7 @@ IN_FLIGHT_MAX: Final = 64
 STOP_GRACE_S: Final = 0.2
 """The seconds that a stopping server waits for its final errors to reach the waiting callers."""
 NO_ANSWER: Final = "no answer will come"
-"""The error text for a waiting call if this node stops, or if the caller repeats the request."""
+"""The error text for an unanswered incoming RPC when this node stops, or the caller resends it."""
 TERM_MAX: Final = 2**62
 """Messages with a higher term than this are refused.
 
@@ -113,7 +113,7 @@ class GrpcNetwork:
         return port
 
     def deliver_to(self, receive: Callable[[Message], None]) -> None:
-        """Pass incoming messages to ``receive`` from now on; until then they are lost."""
+        """Pass incoming messages to ``receive``. Any that arrive before this call are lost."""
         self._receive = receive
 
     def find_with(self, look_up: Callable[[NodeId], str | None]) -> None:
@@ -254,7 +254,7 @@ class GrpcNetwork:
             raise CodecError("the term is impossibly high")
         body = message.body
         if isinstance(body, AddServer) and not self._may_call(body.address):
-            wanted = f"on {LOOPBACK}" if self._security is None else "host:port"
+            wanted = f"on {LOOPBACK}" if self._security is None else "of the form host:port"
             raise CodecError(f"the address of {body.node}, {body.address!r}, is not {wanted}")
 
     def _deliver(self, message: Message, call: Call) -> None:
@@ -287,4 +287,4 @@ def _drop(_message: Message) -> None:
 
 
 def _nowhere(_node: NodeId) -> None:
-    """Return ``None``, as the default until ``find_with`` sets a look-up function."""
+    """Find no address for any node; ``find_with`` replaces this with a real address look-up."""

@@ -193,7 +193,7 @@ class Service:
         self._answerers: set[Answerer] = set()
 
     def end_streams(self) -> None:
-        """End all streams once the calls that wait on them are answered."""
+        """Stop reading requests from all streams; each ends once its pending calls are answered."""
         for answerer in self._answerers:
             answerer.stop()
 

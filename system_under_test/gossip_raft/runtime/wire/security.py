@@ -56,7 +56,9 @@ class Security:
 
 
 def security_of(configuration: Configuration, identity: str) -> Security | None:
-    """Load the certificates of ``identity``, a node or ``CLIENTS``; return ``None`` if TLS is off.
+    """Load the certificates of ``identity``; return ``None`` if TLS is off.
+
+    ``identity`` is the name of a node, or ``CLIENTS``.
 
     Raises:
         ConfigurationError: A file is missing, or not the PEM it should be.
@@ -111,5 +113,8 @@ def objection(identity: str, source: str, members: Collection[str]) -> str | Non
 
 
 def forged(identity: str, source: str) -> str:
-    """Return the error text for a message from ``source`` sent with ``identity``'s certificate."""
-    return f"the certificate of {identity!r} does not allow messages from {source!r}"
+    """Return the error text for a sender that claims a name its certificate does not allow.
+
+    ``identity`` is the name in the certificate, and ``source`` the name claimed in the message.
+    """
+    return f"the certificate of {identity!r} does not allow messages sent as {source!r}"

@@ -1,4 +1,4 @@
-"""One node of a directed schedule; it stands in for the node's clock, network and disk."""
+"""Run one node in a directed schedule, with a scripted clock, network and disk."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ SELF_EVIDENT: Final = (
 
 
 class Actor:
-    """A node of a directed schedule; it reports what it does to the transcript and in ``trace``.
+    """A node of a directed schedule. Its actions are recorded in the transcript and in ``trace``.
 
     Attributes:
         disk: The content of its stable storage, which survives restarts.
@@ -117,7 +117,7 @@ class Actor:
             self._write(persist, durable)
 
     def _obey(self, act: Callable[[], None]) -> None:
-        """Call ``act``; the node stops if its disk turns out to be damaged or failing."""
+        """Run ``act``, a step of the node; stop the node if its disk proves damaged or failing."""
         try:
             act()
         except (DamagedStorage, MalformedImage, SyncFailed) as error:
@@ -163,7 +163,7 @@ class Actor:
         if not self._reaches("persist"):
             return
         if self.sync_fails:
-            raise SyncFailed("a write was not synced")
+            raise SyncFailed("the sync of a write failed")
         if self.slow:
             self._writing = (persist, durable)
         else:

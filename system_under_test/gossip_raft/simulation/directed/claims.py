@@ -1,4 +1,4 @@
-"""Assertions (*claims*) that a transcript can make about the nodes; false ones are complaints.
+"""Assertions (*claims*) that a transcript can make about the nodes; each false one is reported.
 
 claim leader NODE            NODE leads, and no other node that is up believes that it does
 claim no leader NODE         NODE does not believe that it leads
@@ -42,7 +42,7 @@ def broken_claim(words: list[str], world: DirectedWorld) -> str | None:
             return None if later else f"nobody leads after term {term}"
         case ["term", term]:
             highest = max((status.term for status in up.values()), default=0)
-            return f"term {highest}, not {term}" if highest > int(term) else None
+            return f"a node is in term {highest}, above {term}" if highest > int(term) else None
         case ["up", node]:
             return None if node in up else f"{node} is down"
         case ["converged"]:

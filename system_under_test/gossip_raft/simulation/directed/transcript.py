@@ -30,7 +30,7 @@ class Stanza:
 
 
 def parse(text: str) -> list[Stanza]:
-    """Split ``text`` into its stanzas.
+    """Split a transcript at blank lines into stanzas: one command each, with its expected output.
 
     Raises:
         TranscriptError: A stanza is malformed; the message quotes it.

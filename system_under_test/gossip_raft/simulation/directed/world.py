@@ -3,8 +3,8 @@
 Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its own clock)::
 
     rules NODE MUTANT             give NODE the planted bug MUTANT
-    disk NODE term=2 vote=n1 log=1,1,2    set what NODE finds at its start: terms of entries
-    option FIELD VALUE            set it in every node's configuration, before ``nodes``
+    disk NODE term=2 vote=n1 log=1,1,2    preset NODE's disk; ``log`` lists its entries' terms
+    option FIELD VALUE            set a configuration field of all nodes; use before ``nodes``
     nodes N                       start n0 ... n(N-1)
     join NODE                     start one more, which is a member once it is added
     add AT NODE / remove AT NODE / transfer AT [NODE]    ask node AT for this change
@@ -12,8 +12,9 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     tick [NODES] MS               move their clocks on, and let them act on it
     run MS                        tick all nodes at every heartbeat, and deliver everything
     campaign NODE                 let its election timeout pass
-    elect NODE [OTHERS]           all nodes (or NODE and OTHERS) gossip and time out on the last
-                                  leader; NODE campaigns; stabilize (among them)
+    elect NODE [OTHERS]           hold an election among all nodes (or NODE and OTHERS): they
+                                  gossip and wait out an election timeout, NODE campaigns, and all
+                                  their messages are delivered
     put NODE CLIENT#SEQ COMMAND [+ COMMAND ...] [to ADDRESS] [within MS]
     read NODE KEYS... [local | lease] [within MS]     ``within``: the client's deadline
     deliver [A->B | B] [TYPE]     deliver what is in flight on that link, or to that node
@@ -34,7 +35,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     image NODE                    show its newest snapshot
     log / status / members / suspects / gossip NODE / flight       show that state
     claim WORDS                   complain unless it is so; see ``claims``
-    anew                          forget everything, to tell another story
+    anew                          discard the cluster, to begin another scenario
     quietly COMMAND               show only the status after it
     times N COMMAND; COMMAND ...  run all of them N times; show only the status at the end
     verbose / terse               show every event and every heartbeat, or not
@@ -101,8 +102,9 @@ class Heard:
 class DirectedWorld:
     """A cluster in which no time passes and no message moves unless a command says so.
 
-    ``rules`` makes the protocol rules for nodes without a bug. If ``obeys_rules`` is false, the
-    transcript's ``rules`` commands plant no bugs, so that correct nodes run the same schedule.
+    The constructor's ``rules`` is the factory of the ``Rules`` object for nodes without a planted
+    bug. ``obeys_rules=False`` ignores the transcript's commands that plant bugs (``rules NODE
+    MUTANT``), so that correct nodes run the same schedule.
 
     Attributes:
         asked, answered: The requests of clients and the replies to them, in order, since the last

@@ -50,7 +50,7 @@ def test_a_planted_stale_read_is_found_and_explained() -> None:
     assert anomaly.evidence == (1, 3, 5)
     assert anomaly.explanation == (
         "key k7: process 4 read 7 at 1.204 s, although process 2's write of 9 had finished at "
-        "1.150 s, before that read began, and nothing wrote 7 again: a stale value"
+        "1.150 s, before the read began, and nothing wrote 7 again: a stale value"
     )
 
 
@@ -67,7 +67,7 @@ def test_a_planted_lost_write_is_found_and_explained() -> None:
     assert anomaly.evidence == (0, 2, 3)
     assert anomaly.explanation == (
         "key x: process 1 read 1 at event 8, although process 2's write of 2 had finished at "
-        "event 6, before that read began, and nothing wrote 1 again, as if the write of 2 had "
+        "event 6, before the read began, and nothing wrote 1 again, as if the write of 2 had "
         "been lost: nobody ever saw it"
     )
 
@@ -104,7 +104,7 @@ def test_the_value_of_a_failed_write_must_not_be_seen() -> None:
     assert anomaly.evidence == (1, 2)
     assert "process 1 read 7 at event 6" in anomaly.explanation
     assert (
-        "its only source failed and so must not take effect: process 5's write of 7 at "
+        "the only write of that value was reported as failed: process 5's write of 7 at "
         "event 3 (not leader)"
     ) in anomaly.explanation
 
@@ -129,7 +129,7 @@ def test_two_compare_and_sets_cannot_both_take_the_same_value() -> None:
     assert anomaly.evidence == (0, 1, 2)
     assert "process 0's change from 2 to 5" in anomaly.explanation
     assert "process 1's change from 2 to 6" in anomaly.explanation
-    assert "both succeeded, although 2 was there only once" in anomaly.explanation
+    assert "both succeeded, although the register took the value 2 only once" in anomaly.explanation
 
 
 def test_a_read_that_goes_backwards_names_the_read_before_it() -> None:
@@ -159,7 +159,7 @@ def test_a_failed_cas_tells_a_stale_value_as_well_as_a_read() -> None:
         """
     )
     assert "process 1 found 1 (in cas x 8 -> 9) at event 8" in anomaly.explanation
-    assert "before that cas began" in anomaly.explanation
+    assert "before the cas began" in anomaly.explanation
 
 
 def test_what_fits_no_template_is_still_told_truthfully() -> None:
@@ -257,10 +257,11 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
     ).details
     assert details == (
         "first impossible answer: process 1: read x -> 7  [events 5, 6]; "
-        "the 2 answers before it can be explained",
-        "one order that explains them is: 0: write x 1: ok | 2: write x 3: assumed | "
+        "the 2 earlier answers can be explained",
+        "one order that explains the earlier answers is: 0: write x 1: ok | "
+        "2: write x 3: assumed | "
         "3: read x -> 3",
-        "possible state 3: the register held 3, the read answered 7",
+        "possible state 3 does not fit: the register held 3, the read answered 7",
     )
 
 
@@ -269,8 +270,8 @@ def test_the_prefix_is_found_among_crashed_operations() -> None:
     verdict = check(object_history(case, seed=1), CasRegister())
     assert isinstance(verdict, Invalid)
     found, order, *ends = verdict.anomalies[0].details
-    assert found.endswith("the 933 answers before it can be explained")
-    assert order.startswith("one order that explains them ends with: ")
+    assert found.endswith("the 933 earlier answers can be explained")
+    assert order.startswith("one order that explains the earlier answers ends with: ")
     assert all(end.startswith("possible state ") for end in ends)
 
 
@@ -336,7 +337,7 @@ def test_what_an_algorithm_names_is_told() -> None:
     assert isinstance(verdict, Invalid)
     assert "process 1's dequeue x -> 2 at event 6" in verdict.anomalies[0].explanation
     assert verdict.anomalies[0].explanation.endswith(
-        "the second item went in later, but was taken while the first stayed"
+        "the second item went in later, but was taken while the first stayed in the queue"
     )
 
 
@@ -351,7 +352,7 @@ def test_a_change_of_the_only_value_that_a_read_can_have_found_is_named() -> Non
         """
     )
     assert anomaly.evidence == (2, 3, 4)
-    assert "both can only have found what process 4's write of 1 left" in anomaly.explanation
+    assert "the value can only have come from process 4's write of 1" in anomaly.explanation
 
 
 def test_evidence_that_may_not_be_minimal_says_so() -> None:
@@ -377,9 +378,9 @@ def test_a_value_that_came_back_is_ruled_out_source_by_source() -> None:
     )
     assert anomaly.explanation == (
         "key x: process 4 read 2 at event 62, although process 7's read of 4 had finished at "
-        "event 60, before that read began, and nothing can have brought 2 back: process 1's "
+        "event 60, before the read began, and nothing can have brought 2 back: process 1's "
         "write of 2 had finished by event 55; process 3's write of 2 (its outcome unknown) must "
-        "have come earlier, as only it explains that process 4 read 2 at event 53"
+        "have taken effect earlier, or nothing explains why process 4 read 2 at event 53"
     )
 
 
@@ -395,8 +396,8 @@ def test_a_change_that_cannot_have_found_its_value_brings_nothing_back() -> None
     )
     assert anomaly.explanation == (
         "key x: process 8 read 3 at event 66, although process 1's write of 1 had finished at "
-        "event 27, before that read began, and nothing can have brought 3 back: process 5's "
-        "change from 2 to 3 (its outcome unknown) would have had to find 2, which was gone"
+        "event 27, before the read began, and nothing can have brought 3 back: process 5's "
+        "change from 2 to 3 (its outcome unknown) needed the value 2, which was overwritten by then"
     )
 
 
@@ -425,8 +426,9 @@ def test_a_text_without_what_was_added_before_is_stale() -> None:
     verdict = check(history, Text())
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].explanation == (
-        'key x: process 0 read "a" at event 6 and missed "b", which process 0 had appended by '
-        "event 4, before that read began; no later write explains that text"
+        'key x: process 0 read "a" at event 6 and missed "b", which process 0 had appended; '
+        "that change had finished at event 4, before the read began, and no later write explains "
+        "the text"
     )
 
 
@@ -464,7 +466,7 @@ def test_a_set_that_was_read_without_an_element(count: int) -> None:
     assert len(anomaly.evidence) <= 3, "nobody needs to see how the other elements came"
     assert anomaly.headline == "Missing element on x: process 1 read a set without 0"
     assert anomaly.explanation.endswith(
-        "although process 0 had finished adding that at event 1, before that read began"
+        "although process 0 had finished adding it at event 1, before the read began"
     )
 
 
@@ -495,7 +497,7 @@ def test_an_item_that_a_dequeue_did_not_find() -> None:
     verdict = check(history, Queue())
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
-    assert anomaly.headline == "Impossible answer on x: process 1 found nothing to take"
+    assert anomaly.headline == "Impossible answer on x: process 1 found the queue empty"
 
 
 def test_a_failed_append_whose_element_was_read_is_part_of_the_evidence() -> None:
@@ -519,8 +521,8 @@ def test_where_no_sentence_fits_it_says_who_can_have_written_what_was_seen() -> 
     assert re.search(
         r"no order of the \d+ operations shown, whatever the state before, explains that process "
         r"950 read 4 between \S+ s and \S+ s: the register held 2, .*; 4 can only have come from "
-        r"process 956's change from 3 to 4, but no order that explains the other answers has that "
-        r"as the last change before this operation",
+        r"process 956's change from 3 to 4, but no order that explains the other answers leaves "
+        r"that value in place for this operation",
         anomaly.explanation,
     )
 

@@ -30,7 +30,7 @@ def configure(folder: Path, addresses: list[str], more: Mapping[str, object]) ->
 
 
 def greeting(part: subprocess.Popen[str]) -> str:
-    """Return what a part prints until it serves."""
+    """Return what a node or gateway process prints while it starts, until it mentions Ctrl-C."""
     assert part.stdout is not None
     return "".join(takewhile(lambda line: "Ctrl-C" not in line, part.stdout))
 

@@ -35,9 +35,9 @@ def children_of(pid: int) -> list[int]:
 
 @contextmanager
 def cluster_up(data: Path, *arguments: str | Path) -> Iterator[tuple[subprocess.Popen[str], str]]:
-    """Start a cluster; yield its process and the gateway's URL, and end it with Ctrl-C.
+    """Start a cluster, and yield its process and the gateway's URL.
 
-    No process may be left then.
+    Afterwards stop it with Ctrl-C, and assert that all its child processes have ended.
     """
     started = command("cluster", "up", "--gateway-port", "0", "--data", data, *arguments)
     with subprocess.Popen(started, stdout=subprocess.PIPE, text=True) as up:
@@ -148,7 +148,7 @@ def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> 
 
 
 def sound(data: Path) -> set[str]:
-    """Return the nodes that report that they are not recovering from a lost disk."""
+    """Return the nodes that answer and have no lost disk left to recover from."""
     done = hearsay_here("cluster", "status", "--data", data, "--json")
     nodes = {name: it for name, it in json.loads(done.stdout)["nodes"].items() if it is not None}
     records = {name: [r for r in it["records"] if r["node"] == name] for name, it in nodes.items()}
@@ -156,7 +156,7 @@ def sound(data: Path) -> set[str]:
 
 
 def eventually(look: Callable[[], bool]) -> bool:
-    """Return whether ``look`` succeeds within 100 tries; it is slow enough to need no pauses."""
+    """Return whether ``look`` succeeds within 100 tries; each try is slow, so there is no pause."""
     return any(look() for _ in range(100))
 
 

@@ -1,4 +1,4 @@
-"""``hearsay log`` and ``hearsay history`` begin with what explains a failure."""
+"""The commands ``log`` and ``history`` start their output at the failure, if the run has one."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ def edn(*calls: tuple[str, str, str]) -> str:
 
 
 def porcupine(*calls: tuple[str, object, object]) -> str:
-    """Return Porcupine's JSON of calls, each given as function, value and output."""
+    """Return a history in Porcupine's JSON format; each call is (function, value, output)."""
     return json.dumps(
         [
             {"Input": {"Op": f, "Value": value}, "Output": out, "Call": 2 * n, "Return": 2 * n + 1}
@@ -36,7 +36,7 @@ def porcupine(*calls: tuple[str, object, object]) -> str:
 
 
 def page(*calls: str) -> str:
-    """Return Porcupine's page with calls of these descriptions."""
+    """Return an HTML page like Porcupine's visualization; each string describes one call on it."""
     shown = [
         {"ClientId": 0, "Start": 2 * n, "End": 2 * n + 1, "Description": call}
         for n, call in enumerate(calls)
@@ -215,7 +215,10 @@ CORNERS = {
         *("[1, 2]", "[2]"),
     ),
 }
-"""The options, a history with "?" in it, what makes it valid, and what makes it invalid."""
+"""Corner cases by name, each a tuple (options, history, good, bad).
+
+The history contains a "?". It is valid if good replaces the "?", and invalid if bad does.
+"""
 
 
 @pytest.mark.parametrize("name", CORNERS)

@@ -27,14 +27,18 @@ FOR_FILES = {
     "--linearizable-keys": None,
     "--draw": "pictures",
 }
-"""The options that only files have, each with a value that the option may have by default."""
+"""The options of ``hearsay check`` that apply to history files but not to stored runs.
+
+Each has a sample value, which is ``None`` for a flag. Some values equal the option's default, which
+must be refused for a run, too.
+"""
 
 COMMANDS = get_command(app)
 HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } -> 4 | 6 [2, 3]\n"
 
 
 def check(*arguments: str) -> object:
-    """Return the exit code, or raise what ``main`` turns into one."""
+    """Run ``hearsay check`` and return its exit code; errors such as ``BadInput`` propagate."""
     return COMMANDS.main(["check", *arguments], standalone_mode=False)
 
 
@@ -48,7 +52,9 @@ def test_every_option_is_for_runs_or_for_files() -> None:
 def test_a_run_refuses_the_options_of_files(option: str, tmp_path: Path) -> None:
     value = FOR_FILES[option]
     typed = (option,) if value is None else (option, value)
-    with pytest.raises(BadInput, match=f"^{option}: needs a file, and there is no file latest;"):
+    with pytest.raises(
+        BadInput, match=f"^{option}: works only for history files, and latest is not"
+    ):
         check("latest", "--store", str(tmp_path), *typed)
 
 

@@ -55,7 +55,10 @@ def result(tmp_path: Path) -> dict[str, object]:
 def when(
     process: subprocess.Popen[str], condition: Callable[[str], bool], do: Callable[[], None]
 ) -> str:
-    """Call ``do`` once a line fits ``condition``; return the whole output."""
+    """Call ``do`` at the first output line of ``process`` that meets ``condition``.
+
+    Return the whole output once the process has ended.
+    """
     assert process.stdout is not None
     said, done = "", False
     with process:
@@ -83,7 +86,10 @@ def third_is_done(line: str) -> bool:
 
 
 def check_complete(tmp_path: Path) -> None:
-    """Check that all six runs are counted once, and that a record names every run that was kept."""
+    """Check that the campaign "small" has counted each of its six runs exactly once.
+
+    Also check that its ``records.jsonl`` names exactly the runs that were kept in the run store.
+    """
     summary = result(tmp_path)
     counts = summary["counts"]
     assert isinstance(counts, dict)

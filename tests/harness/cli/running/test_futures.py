@@ -1,4 +1,4 @@
-"""``hearsay replay --until``: how a run could have gone on, and what is refused."""
+"""Tests of ``hearsay replay --until``: it tries futures of a run, and refuses bad arguments."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from tests.harness.cli.hearsay import hearsay_here
 from tests.harness.stored import store_run
 
 BAD_SEED = 4
-"""The leader of this future commits without a majority, and is then cut off."""
+"""The seed of a future in which the leader commits without a majority, and is then cut off."""
 
 
 def stored(store: Path) -> RunDirectory:
-    """Store a run of nodes with a bug that did not show."""
+    """Store a simulated run that passes, although its nodes have the bug ``minority-commit``."""
     given = {"workload": "register", "nodes": 3, "faults": ("partition", "kill"), "time_s": 5.0}
     plan = draw_plan(2, {**given, "rate_hz": 50.0, "bug": "minority-commit"})
     return store_run(store, simulate(plan))

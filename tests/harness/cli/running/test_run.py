@@ -1,4 +1,4 @@
-"""Tests of what ``hearsay run`` does around its runs."""
+"""Tests of ``hearsay run``: opening the report, cleaning up after Ctrl-C, and JSON output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``hearsay simulate`` that ends before its last seed."""
+"""Tests of ``hearsay simulate``: its progress output, and stopping before the last seed."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Pat
     ("typed", "problem"),
     [
         (("--explore", "luck"), "--explore: 'luck' is not one of random, coverage, pct"),
-        (("--explore", "pct", "--live"), "--explore: pct chooses only simulated runs; omit --live"),
+        (("--explore", "pct", "--live"), "--explore: pct needs simulated runs; omit --live"),
     ],
 )
 def test_an_explorer_that_would_change_nothing_is_refused(

@@ -1,7 +1,8 @@
-"""The search rebuilds its nodes for every conversation, and misses no state by doing so.
+"""The exhaustive search misses no state, although it rebuilds its nodes for every step.
 
-Here nodes keep running, and messages arrive one by one in a random order, without conversations.
-The search must have explored every state that they reach.
+One step of the search is an event with the chain of messages that it causes. In this test, nodes
+keep running instead, and single messages arrive in a random order. The search must have explored
+every state that these nodes reach.
 """
 
 from __future__ import annotations
@@ -29,10 +30,11 @@ def search() -> Search:
 
 
 class Life:
-    """Nodes that keep running. Only vote requests may be late; other messages arrive or are lost.
+    """A cluster whose nodes keep running while random events happen to them.
 
-    ``spent`` has the candidates that somebody voted for. Until such a vote reaches its candidate,
-    the search treats it as not yet given.
+    Only vote requests may arrive late; any other message arrives next or is lost. ``_spent`` holds
+    (candidate, term) for each candidate that got a vote. ``members`` reports it as no longer
+    standing for election, to match the states of the exhaustive search.
     """
 
     def __init__(self, rng: random.Random) -> None:

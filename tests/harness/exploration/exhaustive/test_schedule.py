@@ -1,4 +1,7 @@
-"""Schedules that the search found, replayed by nodes that keep running from step to step."""
+"""Schedules that ``hearsay explore`` found show their bugs when they are replayed.
+
+The search rebuilds its nodes for every step; in a replay they keep running.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ FOUND = {
         " call n2 n3 4; call n0 n2 3 -2",
     ),
 }
-"""A shortest schedule for bugs that random runs hardly ever find, by the size of the cluster."""
+"""Maps bugs that random runs hardly ever find to (cluster size, a shortest failing schedule)."""
 
 
 @pytest.mark.parametrize("bug", FOUND)
@@ -54,8 +57,8 @@ def test_a_schedule_is_read_as_it_was_written() -> None:
         ("", "'' is not a step"),
         ("call n0 n1", "'call n0 n1' is not a step like 'call n0 n2 5 -2'"),
         ("shout n0 n1 2", "start with one of timeout, vote, call, write, read"),
-        ("call n0 n3 2", "should name different nodes from n0 to n2"),
-        ("call n0 n0 2", "should name different nodes from n0 to n2"),
+        ("call n0 n3 2", "should name only nodes n0 to n2, each at most once"),
+        ("call n0 n0 2", "should name only nodes n0 to n2, each at most once"),
     ],
 )
 def test_a_malformed_step_is_told(text: str, problem: str) -> None:

@@ -1,4 +1,4 @@
-"""All schedules of a tiny cluster: correct nodes break nothing, and wrong ones are caught."""
+"""The exhaustive search of a tiny cluster catches mutants, and finds no fault in correct nodes."""
 
 from __future__ import annotations
 

@@ -102,7 +102,7 @@ def changed(state: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
 
 
 def executed(values: dict[str, Any], kind: str, key: int, value: object) -> list[object]:
-    """Execute one step of a transaction on ``values``, and return it with what it read."""
+    """Execute a transaction's step on ``values``; return [kind, key, value read or written]."""
     held = values.get(str(key))
     if kind == "r":
         return [kind, key, held]

@@ -1,4 +1,4 @@
-"""Nodes that speak Maelstrom's protocol run as a system: faults reach them, and bugs are found."""
+"""Maelstrom nodes can be the system under test: faults reach them, and their bugs are found."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def cluster(
 
 
 async def broadcast_in_a_partition(system: OwnSystem) -> None:
-    """Send 1 to all nodes, and 2 while ``n0`` is cut off from the others."""
+    """Send the value 1 to all nodes, then cut ``n0`` off; check that only n0 misses the value 2."""
     client = system.client(PROCESS, 1)
     assert await client.call(Add("k0", 1)) == Ok()
     assert (await system.settled(PATIENCE_S))[0]

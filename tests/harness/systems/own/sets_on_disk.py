@@ -1,4 +1,4 @@
-"""A server that keeps sets in a log on its disk, with as much care as its options say.
+"""A server that keeps sets in a log file; options switch its checksums and syncs on or off.
 
     hearsay run --system tests/harness/systems/own/sets_on_disk.py --workload set-full --nodes 1 \\
         --set checksums=no --faults flip-bit
@@ -19,11 +19,11 @@ from zlib import crc32
 from hearsay import Add, Call, Node, Ok, Outcome, Read, System
 
 CONTENT = struct.Struct("<II")
-"""The number of a set, and an element; the checksum of both follows, if there are checksums."""
+"""The layout of a log record: a set's ID and an element. A checksum follows, if enabled."""
 
 
 class Sets:
-    """Sets of numbers, and the log that has every addition."""
+    """Sets of numbers, kept in memory and in a log file with one record per added element."""
 
     def __init__(self, file: Path, *, checksums: bool, syncs: bool, stays: bool) -> None:
         self.checksums, self.syncs, self.stays = checksums, syncs, stays
@@ -102,7 +102,7 @@ class SetsOnDisk(System):
     checksums: bool = True
     syncs: bool = True
     stays: bool = True
-    """True if a node goes on if it cannot write."""
+    """True if a node keeps running after a failed write to its disk."""
 
     def command(self, node: Node) -> list[str]:
         options = map(str, (self.checksums, self.syncs, self.stays))

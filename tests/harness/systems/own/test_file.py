@@ -43,10 +43,10 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "address": method}, "Store needs command(), or else address()"),
         ({"command": method, "start": method}, "only one of them can start nodes"),
         ({"address": method, "pause": method}, "has pause(), and needs resume(), too"),
-        ({"command": method, "ports": "client"}, "ports of Store is 'client', not a tuple"),
-        ({"command": method, "files": "*.log"}, "files of Store is '*.log', not a tuple"),
-        ({"command": method, "log_alarms": "panic:"}, "log_alarms of Store is 'panic:', not a"),
-        ({"command": method, "refusals": "40001"}, "refusals of Store is '40001', not a tuple"),
+        ({"command": method, "ports": "client"}, "Store.ports is 'client', not a tuple"),
+        ({"command": method, "files": "*.log"}, "Store.files is '*.log', not a tuple"),
+        ({"command": method, "log_alarms": "panic:"}, "Store.log_alarms is 'panic:', not a"),
+        ({"command": method, "refusals": "40001"}, "Store.refusals is '40001', not a tuple"),
         ({"command": method, "refusals": KeyError}, "a tuple of one element needs a comma"),
         ({"command": method, "files": ("../x",)}, "relative to the node's directory"),
         ({"command": method, "log_alarms": ("(",)}, "log_alarms of Store: '(': missing )"),
@@ -64,13 +64,13 @@ def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
     prepared(bare, "slow", "reset", "partition")
     with pytest.raises(BadInput) as refused:
         prepared(bare, "partition", "kill")
-    assert "--faults: kill: Store runs elsewhere and has no kill(), start(), pause()" in str(
+    assert "--faults: kill: Store runs outside Hearsay and has no kill(), start(), pause()" in str(
         refused.value
     )
     able = system(address=method, kill=method, start=method)
     prepared(able, "kill", "crash-loop")
     for kind in ("pause", "skew", "terminate", "all"):
-        with pytest.raises(BadInput, match="Store runs elsewhere and has no pause"):
+        with pytest.raises(BadInput, match="Store runs outside Hearsay and has no pause"):
             prepared(able, kind)
 
 
@@ -79,13 +79,13 @@ def test_files_are_damaged_only_if_the_system_names_them() -> None:
         prepared(system(command=method, files=("*.log",)), kind)
         with pytest.raises(BadInput, match="Store does not name the files to damage"):
             prepared(system(command=method), kind)
-        with pytest.raises(BadInput, match="Store runs elsewhere"):
+        with pytest.raises(BadInput, match="Store runs outside Hearsay"):
             prepared(system(address=method, kill=method, start=method, files=("*.log",)), kind)
 
 
 def test_a_disk_can_be_full_where_hearsay_runs_the_node() -> None:
     prepared(system(command=method), "fill-disk")
-    with pytest.raises(BadInput, match="Store runs elsewhere"):
+    with pytest.raises(BadInput, match="Store runs outside Hearsay"):
         prepared(system(address=method, kill=method, start=method), "fill-disk")
 
 

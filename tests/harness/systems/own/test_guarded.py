@@ -1,4 +1,4 @@
-"""Whatever a user's code does, client calls get an outcome, and calls of other methods end."""
+"""Whatever a user's code does, each client call gets an outcome, and no ``System`` method hangs."""
 
 from __future__ import annotations
 
@@ -45,11 +45,11 @@ class Mine(BaseException):
 
 
 class FromLibrary(Exception):
-    """An error of a library, which may mean that there is no leader."""
+    """A stand-in for an exception that a database's client library raises, such as "no leader"."""
 
 
 class Theirs(System):
-    """A user's system and its client in one; ``hooks`` replace what each method does."""
+    """A user's system that is also its own client; ``hooks`` overrides its methods by name."""
 
     def __init__(self, **hooks: Callable[[], Any]) -> None:
         self.hooks = hooks
@@ -94,7 +94,7 @@ def raising(error: BaseException) -> Callable[[], Any]:
 
 
 async def disobeying() -> None:
-    """Wait, and ignore cancellations until the third."""
+    """Wait, ignore the first two cancellations, and return normally at the third."""
     for _ in range(3):
         with suppress(asyncio.CancelledError):
             await asyncio.Event().wait()
@@ -161,7 +161,7 @@ async def test_a_declared_refusal_has_failed_and_ends_the_connection() -> None:
 
 
 class PlainClient:
-    """A client without ``async``.  It answers whether it is still in the thread that made it."""
+    """A synchronous client; a call returns whether it runs in the thread that made the client."""
 
     def __init__(self, blocks: threading.Event) -> None:
         self.blocks = blocks
@@ -212,9 +212,9 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
         (Ok((1j,)), "is not Ok(...)"),  # type: ignore[arg-type]
         (Ok("text"), "is not Ok(...)"),  # type: ignore[arg-type]
         (Ok((b"1",)), "got `bytes`"),  # type: ignore[arg-type]
-        (Ok((Decimal(12),)), "return int(12.0)"),  # type: ignore[arg-type]
-        (Ok(("12",)), "return int('12')"),
-        (Ok(((3, "12"),)), "return int('12')"),
+        (Ok((Decimal(12),)), "as in int(12.0)"),  # type: ignore[arg-type]
+        (Ok(("12",)), "as in int('12')"),
+        (Ok(((3, "12"),)), "as in int('12')"),
     ],
 )
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
@@ -272,7 +272,7 @@ async def test_a_client_whose_system_does_not_answer_is_not_blamed(error: Except
         (lambda: "./server --port 1", "returned './server --port 1', not a list of strings"),
         (lambda: None, "returned None, not a list of strings"),
         (list, "returned [], not a list of strings"),
-        (threading.Event().wait, "command(): TimeoutError: it did not return within"),
+        (threading.Event().wait, "command(): TimeoutError: the method did not return within"),
     ],
 )
 async def test_a_command_that_is_none_is_bad_input(

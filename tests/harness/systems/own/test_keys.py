@@ -1,4 +1,4 @@
-"""Every key of a call gets the prefix of its run, in whatever call it is."""
+"""A run's key prefix is put before every key, in every kind of call, and before nothing else."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PREFIX = "run-"
 
 
 def prefixed(fields: Any) -> Any:
-    """Return the fields of a call, read from JSON, with the prefix before every key."""
+    """Return a call's JSON ``fields`` with ``PREFIX`` before each value that names a stored key."""
     match fields:
         case dict():
             return {

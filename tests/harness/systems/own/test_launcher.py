@@ -1,4 +1,4 @@
-"""Broken nodes: the harness does not wait for them, and none of their processes survives."""
+"""The harness does not hang on a node that fails to start, and leaves no process behind."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ import subprocess, sys
 child = ["-c", "import signal; signal.pause()", sys.argv[2]]
 subprocess.Popen([sys.executable, *child], env={}, start_new_session=True)
 """
-"""PostgreSQL's children, too, have sessions of their own, and overwrite their environment."""
+"""A script whose child is hard to find: it has its own Unix session and an empty environment.
+
+PostgreSQL's child processes are hard to find for similar reasons.
+"""
 LISTENS = """
 import socket, sys
 server = socket.socket()

@@ -1,4 +1,4 @@
-"""A node that was killed takes part again once it is ready, and not when its port is open."""
+"""A restarted node counts as back only when it is ready; an open port is not enough."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ async def test_a_leader_that_is_no_node_is_a_mistake(tmp_path: Path) -> None:
 
 
 class Scripted(Recovering):
-    """A server that runs ``script``, and never becomes ready."""
+    """A system whose nodes run the Python code in ``script``, and never become ready."""
 
     def __init__(self, script: str) -> None:
         self.script, self.refusals_left = script, 1_000_000

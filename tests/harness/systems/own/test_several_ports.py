@@ -1,4 +1,4 @@
-"""Nodes with several ports reach each other at addresses that are the same for all of them."""
+"""Links can be told apart even if all nodes reach a peer's port at the same address."""
 
 from __future__ import annotations
 

@@ -62,7 +62,7 @@ VALUES = Values(LogIndex(1), Consistency.LINEARIZABLE, (1,))
 
 
 class Undelivered(Enum):
-    """A report of a transport that is not a reply."""
+    """The ways in which a request gets no reply: never sent, connection broken, or silence."""
 
     NEVER_LEFT = "never left"
     BROKE = "broke"
@@ -73,7 +73,7 @@ Told = ClientReply | Undelivered
 
 
 class Scripted:
-    """A session with the messages it transmitted, in virtual time."""
+    """A ``ClientSession`` in virtual time; the test sees its requests and supplies replies."""
 
     def __init__(self, contact: str = "n0", policy: ClientPolicy = CAREFUL) -> None:
         self.session = ClientSession(ClientId("c1"), NODES, NodeId(contact), TIMEOUTS, policy)
@@ -92,7 +92,7 @@ class Scripted:
         self.obey(self.session.receive(message, self.now))
 
     def tell(self, told: Told) -> None:
-        """Tell the session what happened to its latest transmission."""
+        """Give the ``ClientSession`` a reply to the request it sent last, or a delivery failure."""
         last = self.sent[-1]
         match told:
             case Undelivered.NEVER_LEFT:
@@ -403,7 +403,7 @@ def test_a_busy_session_accepts_no_second_operation() -> None:
 
 
 class World(Enum):
-    """The true state of one transmission, which the session never sees."""
+    """The true fate of one attempt to send a request, which the client never sees."""
 
     UNDER_WAY = "may be executed yet"
     EXECUTED = "executed"
@@ -417,7 +417,10 @@ class Transmission:
 
 
 class AnyTransport(RuleBasedStateMachine):
-    """Truthful nodes behind an arbitrary transport: endings must agree with the truth."""
+    """Checks that the outcome that a client reports agrees with what became of its request.
+
+    The nodes answer truthfully, but the transport behaves arbitrarily.
+    """
 
     indices = st.integers(0, 2**16)
 

@@ -99,12 +99,12 @@ def test_a_counter_never_leaves_what_a_message_can_hold() -> None:
 @pytest.mark.parametrize(
     ("command", "reason"),
     [
-        (Enqueue("a", 1), "enqueue on 'a', which is not a queue"),
-        (Dequeue("a"), "dequeue on 'a', which is not a queue"),
-        (AddToSet("a", 1), "add to 'a', which is not a set"),
-        (Append("a", 1), "append to 'a', which is not a list"),
+        (Enqueue("a", 1), "cannot enqueue on 'a', which is not a queue"),
+        (Dequeue("a"), "cannot dequeue on 'a', which is not a queue"),
+        (AddToSet("a", 1), "cannot add to 'a', which is not a set"),
+        (Append("a", 1), "cannot append to 'a', which is not a list"),
         (Increment("a", 1), "increment of 'a', which is not a counter"),
-        (Txn((Put("b", 1), Append("a", 1))), "append to 'a', which is not a list"),
+        (Txn((Put("b", 1), Append("a", 1))), "cannot append to 'a', which is not a list"),
     ],
     ids=lambda value: type(value).__name__,
 )

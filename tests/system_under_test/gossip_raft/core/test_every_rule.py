@@ -1,7 +1,8 @@
 """Breaking any rule of the protocol changes the output of some transcript.
 
-So every decision in ``core/rules.py`` has a test that guards it. A rule that answers yes or no is
-broken both ways, others as ``WRONG`` says, except where another rule compensates (``UNSEEN``).
+So every decision in ``core/rules.py`` has a test that guards it. A yes-or-no rule is broken by
+forcing it to yes, and also to no. Other rules are replaced by the functions in ``WRONG``.
+``UNSEEN`` lists the breakages that no transcript shows.
 """
 
 from __future__ import annotations
@@ -187,8 +188,11 @@ UNSEEN: dict[tuple[str, Rule], str] = {
     ("reads_end_with_leadership", yes): "it is the rule itself, which has no exception",
     ("has_stepped_down", yes): "is_leader_evidence is asked first",
 }
-"""Ways of breaking a rule for which another rule compensates, so that only ``test_rules`` notices.
-The zoo breaks both rules."""
+"""The (rule name, wrong replacement) pairs that change no transcript, each with the reason.
+
+Mostly a second rule compensates for the broken one, so that only ``test_rules`` notices. A mutant
+has to break both rules to show the bug.
+"""
 
 
 def broken_rules() -> Iterator[tuple[str, Rule]]:
@@ -199,7 +203,7 @@ def broken_rules() -> Iterator[tuple[str, Rule]]:
 
 
 def counted(rule: Rule) -> Rule:
-    """Limit how often ``rule`` may be called, because a broken one may be asked for ever."""
+    """Make ``rule`` fail after ``CALLS_MAX`` calls: a broken rule may cause an endless loop."""
     calls = itertools.count()
 
     def ask(*arguments: object, **named: object) -> Any:
@@ -211,9 +215,10 @@ def counted(rule: Rule) -> Rule:
 
 @cache
 def differing() -> dict[tuple[str, Rule], list[Path]]:
-    """Return the transcripts in which each broken rule decides differently, the shortest first.
+    """Map each (rule name, wrong replacement) to the transcripts worth trying, shortest first.
 
-    The rule changes nothing in the other transcripts, so they need not be tried.
+    These are the transcripts in which the replacement answers differently from the correct rule at
+    least once. It cannot change any other transcript.
     """
     found: dict[tuple[str, Rule], list[Path]] = defaultdict(list)
     differ: set[tuple[str, Rule]] = set()
@@ -238,7 +243,7 @@ def differing() -> dict[tuple[str, Rule], list[Path]]:
 
 
 def tells(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
-    """Return whether one of the transcripts has a different output under ``rules``."""
+    """Return whether any transcript, replayed with ``rules``, differs from its recorded output."""
     for path in transcripts:
         world = JudgedWorld(rules)
         for stanza in parse(path.read_text()):

@@ -75,7 +75,7 @@ class Leader:
             self._campaign()
 
     def drain(self) -> list[tuple[str, Body]]:
-        """Do what the node wants; return what it sends to anybody but its peers."""
+        """Perform the node's pending effects; return its messages to non-members."""
         sent = (m for ready in drain(self.node) for m in ready.messages)
         return [(m.target, m.body) for m in sent if m.target not in MEMBERS]
 
@@ -166,7 +166,7 @@ DEFINITE, INDEFINITE = Unavailable, Lost
         (False, None, ("a", SMALL, SOON), NotLeader, None),
         (True, ("full",), ("a", SMALL, None), DEFINITE, "overloaded"),
         # Already under way: a refusal would wrongly claim that it is never executed.
-        (True, ("full",), ("c0", SMALL, None), INDEFINITE, "the write is in progress"),
+        (True, ("full",), ("c0", SMALL, None), INDEFINITE, "the write may still commit"),
     ],
 )
 def test_what_was_not_appended_is_refused_and_what_was_is_lost(

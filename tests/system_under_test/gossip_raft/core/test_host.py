@@ -1,4 +1,4 @@
-"""The host obeys effects in order, commits in groups, and stops for good."""
+"""The host performs effects in order, batches disk syncs, and stops the node after an error."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Ports:
-    """The ports of a single node, which record what is done and sync only when told to."""
+    """A fake clock, disk and network for one host; it records calls and syncs only when told to."""
 
     def __init__(self) -> None:
         self.done: list[str] = []

@@ -1,4 +1,4 @@
-"""Every transcript in tests/golden gives the output that is written there."""
+"""Replaying a transcript of tests/golden gives the output that is recorded in it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Node behavior that transcripts cannot show: several messages between Readys, hostile input."""
+"""Node behavior that transcripts cannot show.
+
+These tests send hostile input, or several messages before the host takes the node's next batch of
+effects (a ``Ready``).
+"""
 
 from __future__ import annotations
 

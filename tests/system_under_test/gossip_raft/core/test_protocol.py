@@ -1,4 +1,7 @@
-"""The protocol's demands beyond the decisions of ``Rules``: order, envelopes, durability.
+"""Tests of the protocol's requirements that no single method of ``Rules`` decides.
+
+They concern the order of a node's actions, what its messages say about it, and what must be on disk
+first.
 
 Each test names the rule or detail of ``docs/protocol.md`` that it guards.
 """
@@ -68,13 +71,17 @@ NO_OP = Entry(Term(1), LogIndex(1), None, ())
 def said(
     source: NodeId, body: Body, *records: GossipRecord, term: int = 0, request: int = 1
 ) -> Message:
-    """Make a message from ``source``, which hears n0 and confirms its records with new beats."""
+    """Make a message from ``source`` to n0 that carries ``body`` and the gossip ``records``.
+
+    The message says that its sender has recently heard from n0. It also carries a sign of life for
+    the node of each record: a ``Digest`` whose beat is the record's counter.
+    """
     digest = tuple(Digest(r.node, r.incarnation, r.counter, r.counter) for r in records)
     return Message(source, N0, RequestId(request), Term(term), records, body, digest, hears=True)
 
 
 class Driven:
-    """Node n0 of three; ``obey`` does what a host would, including writes to disk."""
+    """A real node n0, for which the test plays the peers n1 and n2; ``obey`` plays its host."""
 
     def __init__(self, durable: DurableState | None = None) -> None:
         self.node = Node(CONFIG, durable or DurableState(), random.Random(1), Nanos(0))
@@ -89,7 +96,7 @@ class Driven:
         return drain(self.node)
 
     def lead(self) -> None:
-        """Lead the next term, elected by n1. The no-op is on disk here and nowhere else."""
+        """Elect n0 for the next term with n1's vote; only n0 has the term's no-op on disk."""
         self.now = LATER
         for _ in ("pre-vote", "vote"):
             self.node.tick(self.now)
@@ -265,7 +272,10 @@ def test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it()
 
 
 def role_after(news: Message) -> str:
-    """Return the role at the end of n0's patience, if ``news`` came just before; n2 led."""
+    """Return n0's role after its election time-out, if ``news`` arrives at the last moment.
+
+    At the start, n0 learns by gossip that n2 is the leader.
+    """
     driven = Driven()
     driven.hear(said(N1, Heartbeat(), LEADER, term=1))
     driven.obey()

@@ -1,4 +1,4 @@
-"""The bug zoo is complete and described, and covers the catalog of known bugs."""
+"""Every mutant is described, and every known bug has a mutant or a reason for having none."""
 
 from __future__ import annotations
 

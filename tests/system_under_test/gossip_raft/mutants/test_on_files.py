@@ -1,4 +1,4 @@
-"""Wrong storage is also wrong on real files, and only in the way that its bug describes."""
+"""Mutants with a storage bug show that bug, and no other, on real files too."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ FOUND = {
     "nothing-on-disk": DurableState(),
     "skips-sync": DurableState(),
 }
-"""The state on disk after a restart. Storages that are not listed had time to write it all."""
+"""The state that each mutant finds on disk after a restart; unlisted mutants lose nothing here."""
 
 
 class Opened:

@@ -46,8 +46,9 @@ class Endured:
     """The result of an endurance run.
 
     Attributes:
-        kills: The number of nodes that were killed in ``seconds``; ``starting`` of them did not
-            serve yet.
+        kills: The number of times that a node was killed.
+        starting: The number of kills that hit a node while it was still starting up.
+        seconds: The time for which nodes were being killed.
         deaths: Nodes that died without being killed: there must be none.
         missing: Keys whose write was acknowledged, but is gone.
     """
@@ -65,7 +66,10 @@ class Endured:
 
 
 async def endure(directory: Path, seconds: float, seed: int) -> Endured:
-    """Run the test. ``seed`` determines which nodes are hit, but not exactly when."""
+    """Kill nodes and damage disks of a live cluster for ``seconds``, while clients write to it.
+
+    ``seed`` determines which nodes are killed, but not exactly when.
+    """
     async with live_cluster(directory, timing=COMPACTING) as cluster:
         acknowledged: dict[str, int] = {}
         stopped = asyncio.Event()
@@ -131,9 +135,10 @@ class Killer:
         self.seconds = 0.0
 
     async def run(self, seconds: float, strikes: Sequence[Hurt]) -> tuple[str, ...]:
-        """Kill nodes for ``seconds``, and meanwhile damage one disk with each of ``strikes``.
+        """Kill and restart nodes for ``seconds``, and damage disks meanwhile.
 
-        Return the nodes whose disks were damaged, once all nodes serve.
+        Each function in ``strikes`` damages the disk of one node. At the end, wait until all nodes
+        serve again, and return the names of the damaged ones.
         """
         clock = RunClock()
         waiting = [(seconds * n / (len(strikes) + 1), hurt) for n, hurt in enumerate(strikes, 1)]
@@ -152,7 +157,10 @@ class Killer:
         return tuple(struck)
 
     async def _kill(self, name: NodeId, *, restart: bool = True) -> None:
-        """Kill a node. Raise the error of its last start, unless a kill caused that."""
+        """Kill a node, and by default start it again in the background.
+
+        If its previous start had already failed before this kill, raise that ``ProcessFailed``.
+        """
         node, coming = self._nodes[name], self._coming.pop(name, None)
         was_starting = coming is not None and not coming.done()
         await node.kill()
@@ -169,12 +177,11 @@ class Killer:
             self._coming[name] = asyncio.create_task(node.start())
 
     async def _strike(self, hurt: Hurt) -> str:
-        """Damage the disk of a stopped follower, another one each time; return the follower's name.
+        """Stop a follower that was not damaged before, damage its disk, and return its name.
 
-        The node must refuse to start on that disk, and then rebuild its data. Meanwhile it is not
-        killed, but the others are. The method returns when the node counts as a voter again: if two
-        of three nodes had lost their disks, that would be a majority, and no cluster may go on
-        then.
+        The node must refuse to start on that disk, and is then started with ``rebuild``. Until then
+        ``run`` kills only the other nodes. Return only when the node is a voter again. The next
+        strike waits for this, because a cluster of three cannot survive two lost disks.
         """
         name = await self._follower()
         node = self._nodes[name]
@@ -212,7 +219,7 @@ class Killer:
 
 
 def _damage(directory: Path, rng: random.Random) -> None:
-    """Flip one bit in the first half of the log, in a record that others follow."""
+    """Flip one bit in the first half of a node's log, so that it cannot pass for a torn write."""
     wal = directory / "wal.log"
     data = bytearray(wal.read_bytes())
     data[rng.randrange(len(data) // 2)] ^= 1 << rng.randrange(8)
@@ -220,7 +227,7 @@ def _damage(directory: Path, rng: random.Random) -> None:
 
 
 def _rob(directory: Path, _rng: random.Random) -> None:
-    """Delete the log and snapshots; the trace stays for the checkers."""
+    """Delete a node's log and snapshots; its trace stays for the checkers."""
     for path in directory.iterdir():
         if path.name not in KEPT_BY_A_THIEF and path.name != "identity":
             path.unlink()

@@ -34,11 +34,11 @@ class Crash(BaseException):
 
 
 class CrashingFiles(Files):
-    """File operations that crash at number ``at``, from 0.
+    """A file layer that simulates a crash at one operation; ``at`` is its index, from 0.
 
-    That operation is not done, or half if it is a write. ``power_loss`` means that everything that
-    was not synced is lost afterwards. Otherwise everything done stays, as if only the process had
-    died.
+    If that operation is a write, half of it is done; any other is not done at all. If
+    ``power_loss`` is true, everything that was not synced is then lost. Otherwise it stays, as if
+    only the process had died.
     """
 
     def __init__(self, at: int, *, power_loss: bool) -> None:

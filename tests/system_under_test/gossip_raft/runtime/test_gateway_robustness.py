@@ -1,4 +1,7 @@
-"""The gateway answers truthfully and executes a request once, even if it, clients or nodes fail."""
+"""The gateway answers truthfully and executes each request only once.
+
+This must hold even if a client, a node or the gateway itself fails.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ Served = tuple[LiveCluster, httpx.AsyncClient]
 
 
 class FakeCluster:
-    """Executes requests for ``IdempotentRequests``, and remembers first answers as sessions do."""
+    """A fake cluster for ``IdempotentRequests``; a repeated request gets its first answer again."""
 
     def __init__(self) -> None:
         self.log: list[tuple[ClientId, Execute]] = []
@@ -131,7 +134,7 @@ async def put(http: httpx.AsyncClient, value: object, key: str) -> httpx.Respons
 
 
 async def put_until_known(http: httpx.AsyncClient, value: object, key: str) -> int:
-    """Repeat the request as a client should, until it is answered; return its index in the log."""
+    """Put ``value``, retrying as a client should until it succeeds; return its log index."""
     for _ in range(20):
         try:
             answer = await put(http, value, key)
@@ -145,7 +148,7 @@ async def put_until_known(http: httpx.AsyncClient, value: object, key: str) -> i
 
 
 async def written(cluster: LiveCluster, http: httpx.AsyncClient) -> list[object]:
-    """Return the log, after a read that waits for all committed entries."""
+    """Wait for a leader, then read the gateway's ``/log`` until it is not empty; return it."""
     await cluster.leader()
     for _ in range(20):
         objects: list[object] = (await http.get("/log")).json()
@@ -156,7 +159,7 @@ async def written(cluster: LiveCluster, http: httpx.AsyncClient) -> list[object]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def lone(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Served]:
-    """Start one node and its gateway, for all tests that harm neither."""
+    """Start one node and its gateway, shared by all tests that do not stop or damage them."""
     path = tmp_path_factory.mktemp("lone")
     async with live_cluster(path, size=1) as cluster, gateway_of(cluster, path) as (_, http):
         yield cluster, http

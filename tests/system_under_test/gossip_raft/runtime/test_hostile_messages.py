@@ -68,7 +68,7 @@ UNKNOWN = b"\xfa\x3f\x03abc"
 """A field with number 1023, which no message has."""
 LONG = Position(Term(99), LogIndex(99))
 UNHURRIED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
-"""Settings without deadlines, because other tests may use the processor."""
+"""Hypothesis settings without time limits, because parallel tests may slow the machine down."""
 
 
 @pytest_asyncio.fixture
@@ -78,7 +78,10 @@ async def node(tmp_path: Path) -> AsyncIterator[NodeInProcess]:
 
 
 def state(node: NodeInProcess) -> Status:
-    """Return the part of the status that only accepted messages can change while n1 is away."""
+    """Return the node's status without the fields that change as time passes, such as its role.
+
+    Its only peer is not running, so the other fields change only if it accepts a test's message.
+    """
     status = node.status
     return structs.replace(status, role="", leader=None, records=(), suspected=())
 

@@ -71,7 +71,7 @@ async def fourth(cluster: LiveCluster) -> AsyncIterator[NodeProcess]:
 
 
 class Writer:
-    """Appends its own numbers to ``log``, one after the other, until told to stop."""
+    """A client that appends "NAME.0", "NAME.1" and so on to the key "log", until it is stopped."""
 
     def __init__(self, name: str, cluster: LiveCluster, fourth: str) -> None:
         self.acknowledged: list[str] = []
@@ -101,7 +101,7 @@ class Writer:
 
 
 async def progress(writers: Iterable[Writer]) -> None:
-    """Wait until each writer has had another answer."""
+    """Wait until one more write of each writer is acknowledged."""
     async with asyncio.timeout(TIME_S):
         for writer in writers:
             writer.progress.clear()

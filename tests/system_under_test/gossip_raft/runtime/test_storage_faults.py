@@ -67,7 +67,7 @@ PERSISTS = (
 
 
 def states() -> list[DurableState]:
-    """Return the durable states before all of ``PERSISTS`` and after each of them."""
+    """Return the empty durable state, followed by the state after each write in ``PERSISTS``."""
     states = [DurableState()]
     for persist in PERSISTS:
         states.append(persist.applied_to(states[-1]))
@@ -251,7 +251,7 @@ def test_a_crash_while_rebuilding_never_leaves_a_node_that_does_not_know(
 
 
 class Heard:
-    """A storage on a small disk, and what it reports."""
+    """A ``FileStorage`` whose callbacks are recorded: its errors, and whether its disk is full."""
 
     def __init__(self, path: Path, files: Files) -> None:
         self.full: list[bool] = []

@@ -1,4 +1,4 @@
-"""Simulated clocks are wrong as told, but never go back."""
+"""Simulated clocks drift and jump by the configured amounts, but never go back."""
 
 from __future__ import annotations
 

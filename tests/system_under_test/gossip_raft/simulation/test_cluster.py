@@ -69,7 +69,7 @@ def test_healing_readmits_when_nobody_could_do_it_before() -> None:
     break_with(cluster, Isolate(Named((removed,))))
     break_with(cluster, Kill(Named((leader,))))
     cluster.scheduler.run_for(5 * SECOND)
-    assert done(cluster.readmit(cluster.nodes)) == "not every node was readmitted in time"
+    assert done(cluster.readmit(cluster.nodes)) == "not every node rejoined the cluster in time"
     assert f"{removed} was added" in done(heal_all(cluster))
     cluster.scheduler.run_for(5 * SECOND)
     assert voters(cluster) == set(cluster.nodes)
@@ -81,7 +81,9 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
     leader = done(cluster.leader())
     first, second = (node for node in cluster.nodes if node != leader)
     done(cluster.kill(first))
-    refusal = f"skipped, because only {leader} of the other voters would still have all data"
+    refusal = (
+        f"skipped: only {leader} of the other voters would still have all data, not a majority"
+    )
     assert done(cluster.remove(second)).words == done(cluster.lose_disk(second)).words == refusal
     done(cluster.start(first))
     assert done(cluster.remove(second)).words == f"{second} was removed"

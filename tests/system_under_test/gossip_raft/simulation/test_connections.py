@@ -28,7 +28,7 @@ from tests.system_under_test.gossip_raft.watched import done
 
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
 PATIENCE = SessionTimeouts(attempt=Nanos(10 * SECOND), operation=Nanos(10 * SECOND))
-"""Time-outs that allow a single attempt, so that its fate shows."""
+"""Time-outs that leave time for one attempt only, so that no retry hides how it ended."""
 
 
 class Alone:
@@ -45,9 +45,9 @@ class Alone:
         self._clients = 0
 
     def ask(self, client: str | None = None) -> list[tuple[int, Ending]]:
-        """Begin a read by a new client.
+        """Begin a read by a new client, and return a list that is still empty.
 
-        The returned list gets the read's duration and its ending when it is over.
+        When the read ends, (duration, answer or refusal or time-out) is appended to that list.
         """
         self._clients += 1
         name = ClientId(client or f"p{self._clients}")

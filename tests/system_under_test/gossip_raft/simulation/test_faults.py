@@ -62,7 +62,7 @@ FOUND = {
 
 
 class Writing(WatchedCluster):
-    """A settled cluster with a log, which gets a write at every ``run``."""
+    """A settled cluster with a few entries; each call of ``run`` first sends its leader a write."""
 
     def __init__(self, nodes: int = 3) -> None:
         super().__init__(nodes)

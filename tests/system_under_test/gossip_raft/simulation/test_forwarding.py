@@ -1,4 +1,4 @@
-"""A client whose writes any node may forward, and which the leader then answers directly."""
+"""Tests of a client that lets nodes forward its writes to the leader, which answers directly."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ DONE = Results(Position(Term(1), LogIndex(2)), (Executed(),))
 
 
 class Caller:
-    """One write of one client, whose first attempt goes to n1."""
+    """A client that makes one write, and sends it to n1 first."""
 
     def __init__(self) -> None:
         self.scheduler = Scheduler()

@@ -25,8 +25,8 @@ class VotesAnyway(Rules):
 def acknowledged_then_lost(rules: type[Rules], *, unnoticed: bool) -> WatchedCluster:
     """Lose the disk of one of the two nodes that hold an acknowledged write.
 
-    The other one, the leader, goes away for a while. So the remaining two of three nodes are a
-    majority that knows nothing of the write.
+    The other holder, the leader, is down for a while. Meanwhile the wiped node and the third node,
+    which never got the write, form a majority that knows nothing of it.
     """
     cluster = WatchedCluster(3, rules=rules)
     cluster.run(2_000)

@@ -105,7 +105,7 @@ class World:
         return self.run_one("a", "b", HEARTBEAT) == 1
 
     def run_one(self, source: str, target: str, body: Body) -> int:
-        """Send a message; return how often it arrives."""
+        """Send a message; return how many copies of it arrive."""
         number = self.send(source, target, body)
         return self.run().count(number)
 
@@ -362,8 +362,11 @@ def test_healing_all_lifts_every_condition(world: World, condition: Condition) -
 def test_no_request_of_a_client_arrives_twice_or_after_a_certain_refusal(
     steps: list[Condition | int | str],
 ) -> None:
-    """Take steps: impose a condition, or lift it if it holds; let milliseconds pass; send a
-    client's request."""
+    """Take random steps, each according to its type.
+
+    A ``Condition`` is imposed, or lifted if it is in force. An int is a number of milliseconds to
+    let pass. A str names a client that sends a request.
+    """
     world = World()
     links = [Link(CLIENTS, "b"), Link("b", CLIENTS)]
     held: set[Condition] = set()

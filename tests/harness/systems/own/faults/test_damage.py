@@ -1,4 +1,4 @@
-"""Nodes of a user's system may refuse to start with damaged files, and must not serve them."""
+"""A user's node with damaged files may refuse to start, but must not serve the damaged data."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ELEMENTS = range(1, 50)
 
 
 class Watched(OwnSystem):
-    """A system of which each node has a set with some elements, and whose deaths are counted."""
+    """A system with helpers to read and extend one set per node; ``deaths`` records node deaths."""
 
     deaths: tuple[str, ...] = ()
 
@@ -84,7 +84,7 @@ async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path
 async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:
     async with sets(tmp_path, checksums="no") as system:
         flipped = await inject(FlipBit(All()), system, random.Random(1))
-        assert (await undo(flipped, system)).words == "n0 started with the damage"
+        assert (await undo(flipped, system)).words == "n0 started despite its damaged files"
         assert await system.read(0) != tuple(ELEMENTS)
 
 
@@ -145,7 +145,7 @@ async def test_a_node_may_end_when_its_disk_is_full(tmp_path: Path) -> None:
     async with sets(tmp_path, powered=True, stays="no") as system:
         full = await inject(FillDisk(All()), system, random.Random(1))
         assert not await system.add(0, 50)
-        assert (await undo(full, system)).words.endswith("room: 1; n0 had ended")
+        assert (await undo(full, system)).words.endswith("room: 1; n0 had exited by then")
         assert await system.read(0) == tuple(ELEMENTS)
 
 

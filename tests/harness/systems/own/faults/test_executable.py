@@ -1,4 +1,4 @@
-"""Programs that a preloaded clock library does not affect are recognized by their files."""
+"""The harness can tell from an executable file whether a preloaded clock library affects it."""
 
 from __future__ import annotations
 

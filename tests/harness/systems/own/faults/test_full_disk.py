@@ -1,4 +1,4 @@
-"""A preloaded library lets programs find their disk full, and only while it is."""
+"""A preloaded library makes a program's disk seem full, but only while the fault is active."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_files_become_longer_only_while_there_is_room(tmp_path: Path) -> None:
     disk = FullDisk(directory, tmp_path / "full")
 
     def failures() -> dict[str, str]:
-        """Return the error of each call that fails now."""
+        """Try all file operations in a subprocess; map each one that fails to its error."""
         done = subprocess.run(
             (sys.executable, "-c", PROGRAM, json.dumps(NEEDS_ROOM + NEEDS_NONE)),
             env={**os.environ, **disk.environment, "LD_PRELOAD": str(library)},

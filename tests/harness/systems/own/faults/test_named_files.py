@@ -1,4 +1,4 @@
-"""Files are damaged where a storage engine must notice it, and can be mended."""
+"""Faults damage files in places that a storage engine must notice; the damage can be undone."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Programs that belong to a node run as its user."""
+"""A node's programs run under the operating-system user that the node is given."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from hearsay.harness.systems.own.interface.refusals import is_refusal
 
 
 class Driver(Exception):
-    """An error with the attributes that it is given."""
+    """A stand-in for a database driver's exception; keyword arguments become its attributes."""
 
     def __init__(self, *args: object, **attributes: object) -> None:
         super().__init__(*args)
@@ -23,7 +23,7 @@ class Status(Enum):
 
 
 class Inner:
-    """The object that Kafka's client puts into its exception."""
+    """A stand-in for the error object that Kafka's client wraps in its exception."""
 
     def __repr__(self) -> str:
         return "Inner()"

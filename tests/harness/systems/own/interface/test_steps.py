@@ -1,4 +1,4 @@
-"""Calls that are made in steps: what is read and written, and what the outcome says."""
+"""Tests of splitting a call into single reads and writes, and building its outcome from them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from hearsay import (
 
 
 class Table:
-    """A database of one table; it takes steps with and without ``await``."""
+    """A fake database that executes single reads and writes, with a plain and an async method."""
 
     def __init__(self) -> None:
         self.rows: dict[str, Any] = {"a": 5, "list": (1,)}

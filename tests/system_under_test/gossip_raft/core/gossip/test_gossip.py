@@ -99,7 +99,7 @@ def test_a_leader_that_gossips_with_one_at_a_time_keeps_its_majority(seed: int) 
 
 
 def quiet_bytes(nodes: int) -> float:
-    """Return how many bytes a leader sends and receives in a second without writes."""
+    """Return how many bytes the leader of an idle cluster sends and receives in one second."""
     cluster = settled(nodes, children_max=4)
     leader, codec = cluster.leading(), Codec("c")
     heard = cluster.heard_within(1_000)

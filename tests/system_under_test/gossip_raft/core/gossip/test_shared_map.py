@@ -1,4 +1,4 @@
-"""Two gossip maps become equal by exchanging only what is missing (PROTOCOL D9)."""
+"""Two nodes equalize their gossip records by exchanging only what is missing (PROTOCOL D9)."""
 
 from __future__ import annotations
 
@@ -35,7 +35,10 @@ A, B, *REST = MEMBERS = tuple(NodeId(f"n{number}") for number in range(6))
 
 
 def record(node: NodeId, incarnation: int, counter: int) -> GossipRecord:
-    """Make a record whose content depends only on its version, as in the core."""
+    """Make a gossip record of ``node`` with the version (``incarnation``, ``counter``).
+
+    As with real nodes, records of the same node and version have the same content.
+    """
     return structs.replace(
         records.record(node, term=1, counter=counter),
         incarnation=Incarnation(incarnation),
@@ -52,7 +55,7 @@ class Side:
             self.learn(known)
 
     def learn(self, known: GossipRecord) -> GossipRecord:
-        """Hear ``known`` from the node that it is about."""
+        """Deliver the record ``known`` in a message from the node it describes, and return it."""
         own = (RequestId(1), Term(0), (known,), UpdatePosition())
         self.gossip.hear(Message(known.node, self.state.id, *own))
         return known

@@ -1,4 +1,4 @@
-"""Suspicion, indirect probes and refutation, one by one (SWIM, section 3.1; PROTOCOL D9)."""
+"""Unit tests of suspicion, indirect probes and refutation (SWIM, section 3.1; PROTOCOL D9)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ PATIENCE, TIMEOUT = 10 * 100, 500
 
 
 class Watch:
-    """Node n0 of five. The unit of time does not matter here."""
+    """The failure detector of node n0 in a cluster of five, with a clock that the test sets."""
 
     def __init__(self, probes: int = 3) -> None:
         config = NodeConfig(
@@ -30,7 +30,10 @@ class Watch:
         self.suspicion = Suspicion(self.state)
 
     def at(self, now: int, *alive: NodeId) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
-        """Tick at time ``now``, with fresh news of the nodes in ``alive``."""
+        """Tick at time ``now``, with fresh news of the nodes in ``alive``.
+
+        Return the probes to send, each as (suspected node, peers that are asked to probe it).
+        """
         self.state.now = Nanos(now)
         for node in alive:
             self.suspicion.note(node)

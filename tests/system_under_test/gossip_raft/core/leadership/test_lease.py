@@ -46,7 +46,7 @@ def leader_record(counter: int = 1) -> GossipRecord:
 
 
 class Scripted:
-    """Node n0 of three; times are in milliseconds."""
+    """A real node n0, for which the test plays the peers n1 and n2. Times are in milliseconds."""
 
     def __init__(self, durable: DurableState | None = None) -> None:
         config = NodeConfig(id=NodeId("n0"), members=MEMBERS)
@@ -70,7 +70,7 @@ class Scripted:
         return self.drain()
 
     def votes(self, at: int, *, pre_vote: bool = False, transfer: bool = False) -> bool:
-        """Return whether n0 votes for n2, a candidate of term 2."""
+        """Ask this node to vote for its peer n2 in term 2; return whether it grants the vote."""
         request = RequestVote(Term(2), ORIGIN, pre_vote, transfer)
         answers = self.hear(at, "n2", request, term=1 if pre_vote else 2)
         (vote,) = [m.body for m in answers if isinstance(m.body, Vote)]
@@ -177,7 +177,7 @@ def is_answered(node: Scripted, at: int) -> bool:
 
 
 def heartbeat_at(node: Scripted, at: int) -> int:
-    """Return the number of the heartbeat that is sent to n1 at that time."""
+    """Tick ``node`` at ``at`` milliseconds; return the request ID of its heartbeat to n1."""
     node.node.tick(Nanos(at * MS))
     return next(
         m.request for m in node.drain() if isinstance(m.body, Heartbeat) and m.target == "n1"

@@ -1,4 +1,4 @@
-"""Digests are part of the trace format, since other programs recompute the chain."""
+"""The hash chain over log entries must not change: other programs recompute it from traces."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The log determines the members, and rules restrict how they may change.
 
-``tests/harness/simulated/test_campaigns.py`` changes clusters that are under attack.
+Membership changes under faults are tested in ``tests/harness/simulated/test_campaigns.py``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The raw log is a window: limited, the same on every node, and honest about what is gone."""
+"""All nodes keep the same newest raw entries, up to a size limit, and count the dropped ones."""
 
 from __future__ import annotations
 

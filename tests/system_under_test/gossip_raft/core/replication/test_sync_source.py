@@ -33,7 +33,7 @@ def record(node: NodeId, index: int, source: NodeId | None) -> GossipRecord:
 
 
 class Map:
-    """A map of the whole cluster, and which nodes can reach which."""
+    """A cluster's layout: each node's sync source, last log index and reachable peers."""
 
     def __init__(
         self, sources: Sources, lasts: dict[NodeId, int], children: int | None, depth: int | None
@@ -72,7 +72,7 @@ class Map:
 
 @st.composite
 def maps(draw: st.DrawFn) -> Map:
-    """Draw a cluster without a cycle.
+    """Draw a cluster in which the sync sources form no cycle.
 
     In some order of the nodes, each one pulls from none or from an earlier one that is not behind.
     """

@@ -31,7 +31,7 @@ def appending(index: int) -> Persist:
 
 
 class Opened:
-    """A directory with an open storage, and the errors that it reported."""
+    """A ``FileStorage`` opened on a directory; ``errors`` collects the errors that it reports."""
 
     def __init__(self, path: Path, owner: Owner = OWNER, clock: Clock | None = None) -> None:
         self.directory = DataDirectory(path)

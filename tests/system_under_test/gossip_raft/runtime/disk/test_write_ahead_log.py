@@ -124,10 +124,10 @@ def test_a_gap_in_the_entries_is_corruption() -> None:
 
 def test_a_truncation_beyond_the_log_is_corruption() -> None:
     data, _ = written((Persist(hard(), LogIndex(3), ()),))
-    with pytest.raises(CorruptLog, match="drops entries from 3 on, but the last is 0"):
+    with pytest.raises(CorruptLog, match="drops entries from 3 on, but the log ends at 0"):
         recover(data, FILE)
 
 
 def test_a_log_without_owner_is_corruption() -> None:
-    with pytest.raises(CorruptLog, match="does not name the owner"):
+    with pytest.raises(CorruptLog, match="does not name the node that owns"):
         recover(persist_record(PERSISTS[0], 0), FILE)

@@ -28,7 +28,7 @@ TIME_S = 10
 
 
 class Stalled:
-    """A gateway's service whose cluster does not answer until ``go_on`` is set."""
+    """A stub for the cluster behind a gateway; it executes no request until ``go_on`` is set."""
 
     def __init__(self) -> None:
         self.host = "127.0.0.1"
@@ -128,7 +128,12 @@ async def test_a_request_that_fails_leaves_its_place() -> None:
         ("?from=3", 200, "3", [3]),
         ("?from=4", 200, "4", []),
         ("?from=99", 200, "99", []),
-        ("?from=1", 410, None, {"error": "objects before number 2 are no longer kept", "first": 2}),
+        (
+            "?from=1",
+            410,
+            None,
+            {"error": "the first 2 objects of the log are no longer kept", "first": 2},
+        ),
         ("?from=-1", 400, None, {"error": "'from' must be a number"}),
         ("?from=x", 400, None, {"error": "'from' must be a number"}),
     ],

@@ -1,4 +1,4 @@
-"""Metrics, health, reflection and the operator's log of a real in-process node."""
+"""Tests of a real in-process node's metrics, health check, gRPC reflection and operator's log."""
 
 from __future__ import annotations
 

@@ -60,9 +60,10 @@ PATIENCE = SessionTimeouts(attempt=Nanos(10_000_000_000), operation=Nanos(20_000
 
 
 class FakeNode:
-    """A node that answers every request with ``body``, or ends the call if that is ``None``.
+    """A node that answers every request with ``body``.
 
-    If it is ``silent``, it does not answer.
+    If ``body`` is ``None``, it ends the call without a reply. If ``silent`` is true, it leaves the
+    call hanging.
     """
 
     def __init__(self, body: Body | None, *, silent: bool = False) -> None:

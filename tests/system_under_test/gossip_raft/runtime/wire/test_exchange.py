@@ -1,4 +1,7 @@
-"""Both ends of a stream of questions, with a stream that the test controls."""
+"""Tests of both ends of the gRPC stream that carries many requests ("questions") and replies.
+
+The stream itself is a fake, which the test controls.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ REPLY_BYTES_MAX = 1000
 
 
 class Stream:
-    """The stream that gRPC gives to either end. Writes wait while ``gate`` is not set."""
+    """A fake gRPC stream, usable at either end. Writes block until the event ``gate`` is set."""
 
     def __init__(self) -> None:
         self.written: asyncio.Queue[bytes] = asyncio.Queue()
@@ -47,7 +50,7 @@ class Stream:
         self.cancelled = True
 
     async def questions(self) -> list[wire.Question]:
-        """Return the questions in the next message."""
+        """Return the requests that are batched in the next message written to this stream."""
         async with asyncio.timeout(10):
             return list(wire.Questions.FromString(await self.written.get()).questions)
 
@@ -187,7 +190,10 @@ async def test_what_waits_on_a_stream_ends_with_it(
 
 
 class Service:
-    """Leaves each call to the test, except that the method ``now`` is answered at once."""
+    """A server that queues incoming calls, so that the test can answer them.
+
+    Only calls of the method named "now" are answered immediately.
+    """
 
     def __init__(self, stream: Stream) -> None:
         self.begun: asyncio.Queue[tuple[str, bytes, Call]] = asyncio.Queue()

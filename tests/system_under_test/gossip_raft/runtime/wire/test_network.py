@@ -50,7 +50,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import (
 from hearsay.system_under_test.names import Nanos, NodeId
 
 TIMEOUT = Nanos(3_000_000_000)
-"""Longer than a busy machine may stall. Only tests of deadlines wait that long."""
+"""A time-out that outlasts any stall of a busy machine. Only tests of deadlines wait it out."""
 
 
 def message(body: Body, request: int = 1, source: str = "n0", target: str = "n1") -> Message:
@@ -86,7 +86,10 @@ class End:
             return await self.received.get()
 
     async def forgets(self) -> tuple[str, RequestId]:
-        """Wait until a question is answered or given up; return who asked it, and its number."""
+        """Wait until this end drops a pending request; return its sender and its ID.
+
+        A received request is dropped when it is answered or given up.
+        """
         async with asyncio.timeout(10):
             return await self.waiting.forgotten.get()
 
@@ -100,7 +103,7 @@ class End:
 
 @pytest_asyncio.fixture
 async def ends() -> AsyncIterator[tuple[End, End]]:
-    """Start n0, which knows n1, and n1, which knows no other node."""
+    """Start the network ends of n0 and n1; only n0 knows the other's address."""
     n1 = End("n1", {})
     n0 = End("n0", {NodeId("n1"): await n1.listen()})
     yield n0, n1
@@ -255,7 +258,10 @@ async def test_after_falling_silent_nothing_enters_or_leaves(ends: tuple[End, En
 
 
 async def hears(end: End, teller: End, said: Message) -> Message:
-    """Repeat a message until ``end`` receives one, as connecting takes a moment; return that."""
+    """Send ``said`` from ``teller`` until a message arrives at ``end``; return what arrived.
+
+    One attempt may not be enough, because connecting takes a moment.
+    """
     heard = asyncio.ensure_future(end.received.get())
     while not heard.done():
         teller.network.send(said)

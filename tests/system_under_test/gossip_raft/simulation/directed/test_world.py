@@ -1,4 +1,4 @@
-"""The directed language does what its documentation says, and refuses what it does not know."""
+"""The language of directed schedules works as documented, and refuses unknown commands."""
 
 from __future__ import annotations
 
