@@ -35,7 +35,7 @@ PROPERTIES = (
     "tests/workloads",
     "tests/harness/test_every_workload.py",
 )
-"""The mostly property-based tests, which the session ``nightly`` runs with new examples."""
+"""The tests, most of them property-based, that the session ``nightly`` runs with new examples."""
 DRAWING = ("-m", "hypothesis and not live")
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
 PURE = (
@@ -88,7 +88,7 @@ def browser(session: nox.Session) -> None:
 
 @nox.session
 def databases(session: nox.Session) -> None:
-    """Test etcd, PostgreSQL, MariaDB and Redis, and compare the verdicts with the known ones.
+    """Test etcd, PostgreSQL, MariaDB and Redis, and compare the verdicts with the expected ones.
 
     Arguments are names of systems: only these are tested.
     """
@@ -135,7 +135,7 @@ def conformance(session: nox.Session) -> None:
             "(nox -s conformance -- FOLDER)"
             if named
             else "checked only our own histories: no folder of other projects' histories was named "
-            "(nox -s conformance -- FOLDER, or HEARSAY_CONFORMANCE)"
+            "(nox -s conformance -- FOLDER, or set $HEARSAY_CONFORMANCE)"
         )
     session.run(PYTHON, str(runner), "--command", f"{HEARSAY} check")
 

@@ -2,8 +2,8 @@
 
 ``python -m benchmarks.compaction --nodes 5 --entries 200000`` starts a cluster on this machine and
 writes that many small entries, alternately to a fixed set of keys and to the raw log. It prints a
-table as it goes. At the end it prints how long it takes a new node to join, a node to start from
-its snapshot, and a node with an empty disk to catch up.
+table as it goes. At the end it times three things: a new node joining, a node starting from its
+snapshot, and a node with an empty disk catching up.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ class Cluster:
 
     @asynccontextmanager
     async def newcomer(self, node: NodeId) -> AsyncIterator[NodeProcess]:
-        """Yield the unstarted process of a node that knows the others but is not a member yet."""
+        """Yield a process, not yet started, for a new node that knows the members' addresses."""
         port = ReservedPort()
         spec = NodeSpec(
             id=node,

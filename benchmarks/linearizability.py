@@ -1,13 +1,13 @@
 """Measure how fast histories are checked: ``python -m benchmarks.linearizability [NAME ...]``.
 
 There are three tables of results. The first shows how the time grows with the size of a history.
-Each case builds a history in memory, as columns: concurrent clients each make one call after
-another, and each operation takes effect at one random instant. Only the check is timed, with
-compiled kernels.
+Its histories are built in memory, as columns: concurrent clients each make one call after another,
+and each operation takes effect at one random instant. Only the check is timed, with compiled
+kernels.
 
-A line shows CPU seconds (the best of several tries), operations per second, memory beyond that of
-the history, and the growth: the exponent k in time ~ operations^k, estimated from a history a
-tenth as long.
+Each row of that table shows CPU seconds (the best of several tries), operations per second, memory
+beyond that of the history, and the growth: the exponent k in time ~ operations^k, estimated from a
+history a tenth as long.
 
 The second table has registers with repeated values, crashed clients or wrong answers, and the third
 one (``--objects``) every kind of object for which Porcupine also has a model. The public function
@@ -17,8 +17,8 @@ Porcupine explains nothing. ``--files MODEL FILE ...`` measures recorded histori
 
 ``--porcupine`` needs Go. It lets https://github.com/anishathalye/porcupine judge each of these
 histories, too, by the same model, from its operations in memory to the verdict, on one core
-(``GOMAXPROCS=1``) and with 10 GB. Both checkers get ``--limit`` CPU seconds. Neither the start of a
-program nor the loading of kernels is timed.
+(``GOMAXPROCS=1``) and with 10 GB of memory. Both checkers get ``--limit`` CPU seconds. Neither the
+start of a program nor the loading of kernels is timed.
 """
 
 from __future__ import annotations
@@ -102,14 +102,14 @@ RACED: Final = tuple(
     )
     for fault in (Fault.NOTHING, Fault.MIXED_UP)
 )
-"""The histories to time with ``--objects``: each kind of object that Porcupine also models."""
+"""The histories that ``--objects`` measures: each kind of object that Porcupine also models."""
 
 Judge: TypeAlias = Callable[[], object]
 """A function that runs the check to be timed; it returns a false value if the verdict is wrong."""
 
 _REPEATS: Final = 3
 _LONG_S: Final = 1.0
-"""A check that takes more seconds than this is not repeated."""
+"""A check that takes more seconds than this is timed only once."""
 _REPEATS_OF_SHORT: Final = 30
 _SHORT_S: Final = 0.02
 """A check that takes fewer seconds than this is repeated more often, as its timing is noisier."""
@@ -117,9 +117,9 @@ _SHORT_S: Final = 0.02
 
 @dataclass(frozen=True, slots=True)
 class Prepared:
-    """A history in memory and how to judge it.
+    """A check that is ready to be timed: calling ``judge`` runs it.
 
-    ``history`` and ``model`` are set only if Porcupine can judge the history, too.
+    ``history`` and ``model`` are the input for Porcupine; they are unset if it has no such model.
     """
 
     judge: Judge
@@ -134,7 +134,7 @@ Prepare: TypeAlias = Callable[[int], Prepared]
 class Cost(Struct, frozen=True):
     """The cost of one check: CPU seconds, peak memory in bytes, and the verdict.
 
-    ``seconds`` is the time until the verdict; ``explained`` adds the time to explain a violation.
+    ``seconds`` is the time until the verdict; ``explained`` also includes explaining a violation.
     ``porcupine`` is Porcupine's result, the reason why it gave none, or ``None`` if it was not run.
     """
 
@@ -151,12 +151,12 @@ def in_columns(history: History) -> History:
         path = Path(directory) / "journal.jsonl"
         write_journal(path, history.ops)
         scanned = scan_journal(path, lambda _: None)
-    assert scanned is not None, "the fast reader accepts every journal that we write"
+    assert scanned is not None, "the fast reader rejected a journal that we wrote"
     return scanned.history
 
 
 def _checked(case: Case, limit: float) -> Prepare:
-    """Return a function that makes a history of ``case`` and prepares its check."""
+    """Return a function that makes a history as ``case`` describes it, ready to be judged."""
 
     def prepare(ops: int) -> Prepared:
         history = object_history(dataclasses.replace(case, ops=ops), seed=1)
@@ -167,15 +167,15 @@ def _checked(case: Case, limit: float) -> Prepare:
 
 
 def _recorded(path: Path, model: str, limit: float) -> Prepare:
-    """Return a ``Prepare`` function that loads ``path``, whatever number of ops it is asked for."""
+    """Return a ``Prepare`` function that ignores its size argument and loads ``path``."""
     return lambda _: _prepared(read_history(path, FORMS[model]).history, model, limit, None)
 
 
 def _prepared(history: History, model: str, limit: float, wrong: type | None) -> Prepared:
     """Prepare the check of ``history`` for timing.
 
-    ``wrong`` is the verdict class that this history must not get, if known. The prepared check
-    returns ``None`` for such a verdict, which makes the benchmark fail.
+    If the check's verdict is of the class ``wrong``, the benchmark fails. Pass ``None`` to accept
+    any verdict.
     """
     history = in_columns(history)
 
@@ -237,8 +237,8 @@ def measure(
 
     Args:
         prepare: Makes the history.
-        ops: Its number of operations.
-        program: Porcupine's executable; its checks alternate with ours.
+        ops: The number of operations in the history.
+        program: Porcupine's executable; if given, Porcupine and our checker take turns.
         limit: Porcupine's time limit, in CPU seconds.
 
     Raises:
@@ -292,7 +292,7 @@ def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float
 def _timed(judge: Judge) -> tuple[float, object]:
     began = time.process_time()
     right = judge()
-    assert right, "the verdict is wrong"
+    assert right, "the timed check gave the wrong verdict"
     return time.process_time() - began, right
 
 
@@ -360,9 +360,13 @@ def _peak_bytes() -> int:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help=f"cases to measure: {', '.join(CASES)}")
-    parser.add_argument("--checked", action="store_true", help="print only the second table")
+    parser.add_argument(
+        "--checked", action="store_true", help="print only the second table (registers)"
+    )
     parser.add_argument("--ops", type=int, default=1_000_000)
-    parser.add_argument("--objects", action="store_true", help="print only the third table")
+    parser.add_argument(
+        "--objects", action="store_true", help="print only the third table (kinds of objects)"
+    )
     parser.add_argument("--files", nargs="+", metavar=("MODEL", "FILE"), help="judge only these")
     parser.add_argument("--limit", type=float, default=5.0, help="CPU seconds for each check")
     parser.add_argument("--porcupine", action="store_true", help="measure Porcupine, too")
@@ -383,7 +387,7 @@ def main() -> None:
 
 
 def _grow(names: Sequence[str], ops: int) -> None:
-    """Print a table with the speed of each named case, and how its time grows with the size."""
+    """Print each named case's speed, and how its time grows with the length of the history."""
     print(f"{'history':28}{'ops':>11}{'s':>9}{'ops/s':>13}{'MB':>8}{'growth':>8}")
     for name in names:
         small, large = (measure(CASES[name], count) for count in (ops // 10, ops))

@@ -37,7 +37,7 @@ class Run:
 
     @classmethod
     def of(cls, ops: int, rng: np.random.Generator, keys: int = 1) -> Run:
-        """Draw the times of ``ops`` operations; each client alternates between pauses and calls."""
+        """Create a run of ``ops`` operations at random times; clients pause between calls."""
         each = -(-ops // CLIENTS)
         pauses = rng.integers(1, 50, (CLIENTS, each))
         lasts = rng.integers(1, 500, (CLIENTS, each))

@@ -23,7 +23,7 @@ def now_ns() -> int:
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """The limits of a round: no write starts after this many writes or seconds."""
+    """The length of one measurement: no write starts after this many writes or seconds."""
 
     writes_max: int
     seconds_max: float
@@ -48,7 +48,7 @@ class System(Protocol):
         """Describe how durable a write is when the system acknowledges it."""
 
     async def start(self) -> None:
-        """Start the cluster; return when it has a leader and has taken a write."""
+        """Start the cluster; return when it has a leader and has acknowledged a write."""
 
     async def load(self, outstanding: int, limit: Limit) -> Round:
         """Run one round of key-value writes, with ``outstanding`` in flight at all times."""

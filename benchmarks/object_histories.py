@@ -29,7 +29,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 
 _SPAN: Final = 1_000_000
-"""Half of the longest time that an operation can take, in nanoseconds."""
+"""The most nanoseconds from an op's invocation to its effect, and from there to its completion."""
 
 
 class Fault(Enum):
@@ -39,11 +39,11 @@ class Fault(Enum):
     MADE_UP = "made up"
     """A read returns a value that nobody wrote."""
     STALE = "stale"
-    """A late read returns a value whose only write, halfway through, was long overwritten."""
+    """A read near the end returns a stale value, written only once, in mid-history."""
     MIXED_UP = "mixed up"
-    """Some reads return a random value, so only a search can decide if the history is valid."""
+    """Three ops get the answers of random other ops; the history may or may not be valid."""
     WORN_OUT = "worn out"
-    """After all other calls, reads see the value change more often than it can.
+    """After all other calls, reads see more changes of the value than writes can explain.
 
     By then, only indeterminate writes can still change it, each at most once. The history is
     certainly wrong, but to prove that, a checker has to count those writes.
@@ -95,9 +95,9 @@ def object_history(case: Case, seed: int) -> History:
 
 
 def _more_changes(ops: list[Op]) -> list[Op]:
-    """Return reads to append to ``ops`` that make the history invalid.
+    """Return extra reads that, appended to ``ops``, make the history invalid.
 
-    They return 0, 1, 0, 1, ..., with more changes than the indeterminate ops can account for.
+    The reads see 0, 1, 0, 1, ..., with more changes than the indeterminate ops can account for.
     """
     crashed = sum(isinstance(op.outcome, Indeterminate) for op in ops)
     end = max(op.completed for op in ops if op.completed != FOREVER)
@@ -116,7 +116,7 @@ def _more_changes(ops: list[Op]) -> list[Op]:
 
 
 def _mix_up(ops: list[Op], rng: random.Random) -> None:
-    """Give three ops near the end of the history the answers of random calls of the same kind."""
+    """Replace three answers near the end with random answers to other calls of the same kind."""
     late = range(int(0.95 * len(ops)), len(ops))
     telling = [at for at in late if _tells(ops[at].outcome)]
     for at in telling[:3]:

@@ -1,4 +1,4 @@
-"""Reference objects that draw and answer random calls, one for each model shared with Porcupine."""
+"""Generate random calls, and their correct answers, for each model that Porcupine also has."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 )
 
 FULL: Final = 20
-"""A queue or stack with this many elements is full: its next call removes an element."""
+"""Once a queue or stack has this many elements, the next generated call removes one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,11 +41,11 @@ class Turn:
     values: int | None
 
     def value(self) -> int:
-        """Return a value to write: a unique one if ``values`` is ``None``, else a random one."""
+        """Return a value to write: a unique one if ``self.values`` is None, else a random one."""
         return self.number if self.values is None else self.rng.randrange(self.values)
 
     def old_value(self) -> int:
-        """Return a value to look for or compare with; an earlier call may have written it."""
+        """Return a value that an earlier call may have written, such as a cas could expect."""
         return self.number // 2 if self.values is None else self.rng.randrange(self.values)
 
 

@@ -43,12 +43,12 @@ BULK_BYTES = 512 << 20
 
 
 RELAYED = Meddled(Meddling.FAIL, methods=("Never",))
-"""A condition that matches no gRPC call, so the proxy parses every call but changes none."""
+"""A link fault that matches no gRPC call, so the proxy parses every call but changes none."""
 
 
 @dataclass(slots=True)
 class Measured:
-    """All samples taken on one path between client and server, such as the direct one."""
+    """All samples taken on one path between client and server: direct, or through a proxy."""
 
     round_trips_ns: list[int] = field(default_factory=list)
     bytes_per_s: list[float] = field(default_factory=list)
@@ -137,7 +137,7 @@ async def measure_calls(turns: int) -> dict[str, Measured]:
 
 def main(
     turns: Annotated[
-        int, typer.Option(help="How often to measure each path (direct, proxied), taking turns.")
+        int, typer.Option(help="Number of measurements of each path (direct, proxied).")
     ] = 10,
     connections: Annotated[int, typer.Option(help="Number of simultaneous connections.")] = 2_000,
 ) -> None:
@@ -153,7 +153,7 @@ def main(
             ("bulk, median turn", lambda m: sorted(m.bytes_per_s)[turns // 2] / 1e6, "MB/s"),
             ("connections that echo", lambda m: m.echoed, ""),
             ("opening them", lambda m: m.opening_ns / 1e6, "ms"),
-            ("one echo on every connection", lambda m: m.echoing_ns / 1e6, "ms"),
+            ("until all have echoed once", lambda m: m.echoing_ns / 1e6, "ms"),
         ),
     )
     best = max(found[PROXIED].bytes_per_cpu_s) / 1e6

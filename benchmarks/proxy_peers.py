@@ -22,7 +22,11 @@ Address = tuple[str, int]
 
 ECHO: Final = b"e"
 SWALLOW: Final = b"s"
-"""A client's first byte: after ``ECHO`` the server sends all data back, after this only an ack."""
+"""The first byte that a client sends selects the server's mode.
+
+``ECHO`` makes the server send all data back. ``SWALLOW`` makes it discard the data, and acknowledge
+the end with one byte.
+"""
 PIECE: Final = 1 << 20
 DEADLINE_S: Final = 120.0
 _HOST: Final = "127.0.0.1"

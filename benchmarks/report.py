@@ -63,7 +63,7 @@ def main(arguments: list[str]) -> int:
         sys.stderr.write("report: chromium is not on the PATH; install it first\n")
         return 4
     print(
-        f"{'operations':>10} {'render':>8} {'size':>8} {'open':>8}   frame to frame: p50, p95, p99"
+        f"{'operations':>10} {'render':>8} {'size':>8} {'open':>8}   time per frame: p50, p95, p99"
     )
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=["--no-sandbox"])
@@ -96,7 +96,7 @@ def _frames(page: Page, share: float) -> str:
     times = sorted(page.evaluate(MOVED, [FRAMES, share]))
     computed = (descendants_cpu_ns() - before) / FRAMES
     ranks = [f"{percentile(times, rank):.0f}" for rank in (0.5, 0.95, 0.99)]
-    return f"{', '.join(ranks)} ms ({computed / 1e6:.1f} ms CPU per frame)"
+    return f"{', '.join(ranks)} ms per frame (mean CPU time {computed / 1e6:.1f} ms)"
 
 
 def report_of(size: int) -> ReportData:

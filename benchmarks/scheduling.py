@@ -3,7 +3,7 @@
 The clients answer immediately and do nothing, so only our own overhead on one core is measured. The
 stages build on each other: first the workload's generator alone; then with the driver around it,
 which paces it as in every run; then with the journal, which writes two lines for each operation.
-That includes a system call per operation: its invocation is written out before the call is made.
+The journal costs a system call per operation, as it writes each invocation out before the call.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ def forget(event: Event) -> None:
 
 
 def fastest(work: Callable[[], None], rounds: int) -> float:
-    """Run ``work`` ``rounds`` times; return the lowest CPU seconds, which have the least noise."""
+    """Call ``work`` repeatedly; return the CPU seconds of the fastest, least disturbed call."""
     taken = []
     for _ in range(rounds):
         began = cpu_seconds()
@@ -114,7 +114,7 @@ def fastest(work: Callable[[], None], rounds: int) -> float:
 def main(
     ops: Annotated[int, typer.Option(help="Number of operations in one round.")] = OPS,
     rounds: Annotated[
-        int, typer.Option(help="Rounds for each stage; the fastest counts.")
+        int, typer.Option(help="Number of rounds per stage; the fastest is reported.")
     ] = ROUNDS,
     workload: Annotated[
         str, typer.Option(help="The workload whose generator is measured.")
@@ -139,7 +139,7 @@ def main(
         seconds = fastest(work, rounds)
         table.add_row(name, f"{1e6 * seconds / ops:.1f}", f"{ops / seconds:,.0f}")
     Console().print(table)
-    Console().print(f"The target with driver and journal is {TARGET:,} operations a second.")
+    Console().print(f"The last row should reach {TARGET:,} operations a second.")
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
 """Measure the speed of simulated runs: ``python -m benchmarks.simulation``.
 
 Each run simulates 60 virtual seconds with clients and faults, and is judged by every checker. The
-result is the CPU time of one core. An event is anything that the scheduler executes: the arrival of
-a message, the end of a sync, a wake-up.
+result is the CPU time of one core. The output also counts events, meaning anything that the
+scheduler executes: the arrival of a message, the end of a sync, a wake-up.
 """
 
 from __future__ import annotations
@@ -68,7 +68,9 @@ def measure(plan: Plan) -> Measured:
 
 
 def main(
-    runs: Annotated[int, typer.Option(help="Runs for each cluster size; the fastest counts.")] = 5,
+    runs: Annotated[
+        int, typer.Option(help="Number of runs per cluster size; the fastest is reported.")
+    ] = 5,
     rate: Annotated[
         float, typer.Option(help="Operations per second of all clients together.")
     ] = RATE_HZ,

@@ -20,7 +20,7 @@ STAGES: Final = (
     ("leader writes its log, fdatasync", "appended", "persisted"),
     ("leader answers a waiting pull, follower appends", "persisted", "pulled"),
     ("follower writes its log, fdatasync", "pulled", "pulled_durable"),
-    ("position is reported, leader counts and commits", "pulled_durable", "committed"),
+    ("follower reports its position, leader commits", "pulled_durable", "committed"),
     ("leader applies", "committed", "applied"),
     ("leader produces its reply", "applied", "answered"),
     ("reply reaches the client", "answered", "received"),

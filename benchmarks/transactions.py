@@ -226,7 +226,7 @@ def stale(columns: TxnColumns, reads: int, txns: range, seed: int = 2) -> TxnCol
 
 
 def ops_of(columns: TxnColumns) -> Iterator[Op]:
-    """Yield the transactions as ``Op`` objects, on processes chosen so that none overlap in one."""
+    """Yield the transactions as ``Op`` objects, each assigned to a process that is idle then."""
     free: list[int] = []
     for t in range(len(columns.index)):
         began = int(columns.invoked[t])
@@ -358,7 +358,7 @@ def _from_disk(columns: TxnColumns) -> Iterator[Measured]:
                 read = _timed(f"only read {name}", len(columns.index), lambda p=path: _read(p))  # type: ignore[misc]
                 journal_seconds = journal_seconds or read.seconds
                 ratio = read.seconds / journal_seconds
-                yield replace(read, detail=f"{ratio:.1f} times the time to read a journal")
+                yield replace(read, detail=f"{ratio:.1f} times as long as reading a journal")
                 yield _timed(f"from {name}", len(columns.index), lambda p=path: _checked(p))  # type: ignore[misc]
 
 
@@ -401,7 +401,9 @@ def main() -> None:
     parser.add_argument(
         "--journal", action="store_true", help="also time reading the histories from files"
     )
-    parser.add_argument("--recorded", type=Path, help="check the histories of this manifest only")
+    parser.add_argument(
+        "--recorded", type=Path, help="check only the histories listed in this JSON file"
+    )
     chosen = parser.parse_args()
     table = Table("histories" if chosen.recorded else "transactions", *_COLUMNS)
     for row in (

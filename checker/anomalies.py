@@ -12,7 +12,7 @@ from hearsay.checker.verdict import Anomaly
 _REPLICATION: Final = {
     "election safety": "at most one leader can be elected in a term",
     "leader append-only": "a leader never overwrites or deletes entries of its own log",
-    "log matching": "logs that share an entry (same index, same term) are the same up to it",
+    "log matching": "logs that share an entry (same index, same term) agree on all earlier entries",
     "leader completeness": "every later leader has all committed entries in its log",
     "state-machine safety": "no two nodes ever apply different entries at the same index",
     "state-machine determinism": "the same entry, applied to the same state, gives the same result",
@@ -29,8 +29,9 @@ _REPLICATION: Final = {
     "acknowledged entries are kept": "a write that was acknowledged to a client is never lost",
     "exactly once": "a write takes effect once, however often its client sends it",
     "durable before acknowledged": "a node promises others only what is already on its disk",
-    "recovery": "a node restarts with the data that was on its disk, or knows that data was lost",
-    "a snapshot equals the replayed log": "a snapshot is the state that its entries produce",
+    "recovery": "a node must restart with all the data on its disk, or know that some was lost",
+    "a snapshot equals the replayed log": "a snapshot equals the result of applying the entries "
+    "that it replaces",
     "log without gaps": "the entries of a log are numbered without gaps",
     "entries come from leaders": "only the leader of a term adds entries of that term",
     "a term begins with an election": "a node enters a later term only if some candidate has "
@@ -42,30 +43,30 @@ _REPLICATION: Final = {
 
 _LIFE: Final = {
     "unexpected death": "a node runs until a fault or an operator ends it",
-    "log alarm": "a node never logs a line that matches System.log_alarms",
+    "log alarm": "a node must not log a line that matches System.log_alarms",
     "never settles": "once every fault is healed, one node leads and all nodes agree",
     "forgets": "a node that restarts still has what it had written",
     "no leader": "a majority of nodes that can reach each other elects a leader",
     "needless election": "a leader must not be replaced unless a fault disturbs it",
     "leads without a majority": "a leader that no longer hears a majority steps down",
-    "election time-outs are not random": "nodes wait for random times before they campaign, so "
-    "that one of them is first",
+    "election time-outs are not random": "nodes must wait for random times before they campaign, "
+    "so that they do not all campaign at once",
     "leadership transfer failed": "a leader hands over only to a node that has its whole log",
     "nothing is committed": "a leader that can reach a majority commits what it appends",
     "a node falls behind": "nodes that no fault disturbs learn what was committed",
-    "unbounded backlog": "a leader refuses writes while it has too many uncommitted entries",
+    "unbounded backlog": "a leader must refuse writes while it has too many uncommitted entries",
 }
 
 _OBJECTS: Final = {
     "nonlinearizable": "one order of all operations on an object explains every answer, and each "
     "operation takes effect between its call and its answer",
     "not sequentially consistent": "one order of all operations explains every answer and keeps "
-    "the order of each process",
+    "each process's operations in their order",
     "missing-balance": "every account that was read has a balance",
     "duplicated-balance": "a snapshot has only one balance for each account",
     "wrong-total": "transfers only move money, so the sum of all accounts never changes",
     "negative-balance": "no account has a negative balance",
-    "counter-out-of-bounds": "a counter includes all completed additions, and only attempted ones",
+    "counter-out-of-bounds": "a counter includes all completed additions, and no invented ones",
     "impossible-sum": "a counter's value is the sum of a subset of the attempted additions",
     "unexpected-element": "only elements that somebody added are found",
     "lost-element": "an element whose addition was acknowledged is found afterwards",
@@ -117,22 +118,24 @@ _TRANSACTIONS: Final = {
     "G1c": "information must not flow in a cycle: no transaction reads from its own future",
     "G-single": "a transaction reads from one snapshot: if it sees one effect of another "
     "transaction, it sees them all",
-    "G-cursor": "no update may be lost between reading a key and writing it",
-    "G-nonadjacent": "transactions read from a snapshot, and snapshots form one sequence",
+    "G-cursor": "no update may be lost between a transaction's read of a key and its write",
+    "G-nonadjacent": "transactions read from a snapshot, and snapshots are totally ordered",
     "G-update": "transactions that write can be put in one order",
     "G2-item": "transactions behave as if executed one after another: there must be no cycle "
     "of transactions that miss each other's writes",
     "write-skew": "two transactions must not each miss what the other wrote",
-    "lost-update": "no update may be lost: a transaction that writes a key has seen its last value",
+    "lost-update": "no update may be lost: a transaction that writes a key has seen the key's "
+    "latest value",
     "dirty-update": "no transaction may build upon what an aborted one wrote",
     "garbage-read": "every value that is read was written by some transaction",
     "duplicate-elements": "an element that was appended once is in the list only once",
     "cyclic-versions": "the versions of a key follow each other in one order",
     "incompatible-order": "all readers see the elements of a list in the same order",
-    "future-read": "a transaction must not read what it writes only later",
+    "future-read": "a transaction must not read a value before it writes that value itself",
     "internal": "the reads of a transaction agree with its own earlier reads and writes",
     "fractured-read": "all writes of a transaction become visible together",
-    "observed-transaction-vanishes": "a transaction that has seen another one keeps seeing it",
+    "observed-transaction-vanishes": "a transaction that has seen another's writes keeps "
+    "seeing them",
     "write-conflict": "if two transactions write the same key, one has seen the other",
     "thin-air-read": "every value that is read was written by some client",
     "cyclic-causality": "no operation may causally depend on itself, directly or through others",
@@ -146,8 +149,8 @@ _TRANSACTIONS: Final = {
     "transactions agree on the order of writes",
     "no-causal-order": "a transaction that sees an effect also sees its causes, and all "
     "transactions agree on the order of writes",
-    "missed-past": "a transaction that knows of a write never reads the value that this write "
-    "replaced",
+    "missed-past": "a transaction that causally follows a write never reads the value that this "
+    "write replaced",
     "no-snapshot-order": "transactions read from a snapshot, and if two write the same key, one "
     "ends before the other begins",
     "no-serial-order": "transactions behave as if executed one after another",
@@ -156,7 +159,7 @@ _TRANSACTIONS: Final = {
     "were made",
     "read-your-writes-violation": "a session sees its own writes",
     "writes-follow-reads-violation": "if a session reads a value and then writes, its write is "
-    "ordered after the write that it read",
+    "ordered after the write of that value",
 }
 
 _RULES: Final[Mapping[str, str]] = MappingProxyType(
@@ -164,7 +167,7 @@ _RULES: Final[Mapping[str, str]] = MappingProxyType(
 )
 
 _VARIANTS: Final = {
-    "-process": "; the order of each process counts, too",
+    "-process": "; also, the transactions of each process must keep their order",
     "-realtime": "; also, a transaction must precede those that began after it ended",
 }
 

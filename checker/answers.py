@@ -1,4 +1,4 @@
-"""Check that each function (read, write, ...) got some answer, and so did some final read."""
+"""Check that at least one final read, and one call of each function (read, ...), was answered."""
 
 from __future__ import annotations
 

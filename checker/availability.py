@@ -36,26 +36,29 @@ LEAVES_THE_REST: Final = frozenset({"isolate"}) | (
 )
 """Faults that make the nodes they hit unavailable and leave the others undisturbed."""
 LEAVES_EVERYBODY: Final = frozenset({"shun"})
-"""Faults under which all nodes stay available: those cut off from the leader use other nodes.
+"""Faults that cut some links to the leader, but leave all nodes available.
 
-This holds only while the leader still has direct links to a majority.
+A node that cannot reach the leader gets its entries and heartbeats through other nodes. This holds
+only while the leader still has direct links to a majority.
 """
 HANDS_OVER: Final = kinds_that(Effect.HANDS_OVER)
 """Faults that replace a leader although nothing is wrong with it."""
 LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
-"""Faults that change nodes permanently: nothing is expected of the cluster from then on."""
+"""Faults that change nodes permanently: availability is not checked from then on."""
 TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
-"""Faults that may set a clock back.  The node's timers then fire late, so nothing is expected of
-the cluster from then on."""
+"""Faults that may set a clock back, which delays timers: availability is not checked afterwards."""
 DOING_MAX: Final = 10_000_000_000
-"""The longest time that injecting a fault in ``LEAVES_SCARS`` may take, in nanoseconds.
+"""The time assumed for injecting a fault that changes nodes permanently, in nanoseconds.
 
-The journal records such a fault only after its injection has finished.
+The journal records such a fault only once its injection has finished. So an outage is excused up to
+this long before the recorded time.
 """
 
 WAITS_MIN: Final = 5
-"""The fewest election time-outs needed to judge whether they are random.  This many random
-time-outs are very unlikely to all be within 1 % of each other."""
+"""The traces must show this many election time-outs before their randomness is judged.
+
+So many random time-outs are very unlikely to all be within 1 % of each other.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,8 +111,8 @@ def check_availability(
 
     ``patience`` sets the time limits, and undisturbed periods shorter than those are not judged.
     Rule 2 is skipped if any fault of the run transfers the leadership.  Nothing is expected while
-    faults of other kinds are active (lossy links, changes of the membership), nor after faults that
-    leave lasting damage.
+    faults such as lossy links or changes of the membership are active, nor after faults that leave
+    lasting damage.
 
     Cost: O(n log n) in the number of events, as long as leaderships are few.
     """
@@ -157,7 +160,7 @@ class _Peace:
         self.transfers = any(span.transfers for span in self.spans)
 
     def over(self, since: float, until: float) -> list[_Span] | None:
-        """Return the periods with a constant set of faults that overlap [since, until].
+        """Return the periods that overlap [since, until]; each has a constant set of faults.
 
         Return ``None`` if the interval cannot be judged: it extends beyond the run, or a fault such
         as a lossy link excuses an outage in one of the periods.
@@ -221,11 +224,11 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
 
 
 def _kind(fault: FaultBegan) -> str:
-    """Return ``fault.kind``, or a distinct label for an "isolate" fault that cuts no links."""
+    """Return ``fault.kind``, renamed if an "isolate" fault degrades links but does not cut them."""
     # The detail reads "how the nodes were chosen; slow 50 ms: n0 <-> n1", or names links only.
     links = fault.detail.rpartition("; ")[2]
     is_else = fault.kind == "isolate" and ": " in links
-    return f"{fault.kind} with links only impaired" if is_else else fault.kind
+    return f"{fault.kind} that degrades links without cutting them" if is_else else fault.kind
 
 
 def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
@@ -243,7 +246,7 @@ def _isolations(events: Iterable[Event]) -> Iterator[tuple[str, int, float]]:
 
 
 class _Life:
-    """The leaderships, commit points and campaigns in one node's trace."""
+    """The leaderships, commit points and election attempts in one node's whole trace."""
 
     def __init__(self, node: str, events: Sequence[NodeEvent]) -> None:
         self.node = node
@@ -441,7 +444,11 @@ def _unprepared(
                 continue
             old = max(before, key=lambda led: led.term)
             has, needs = (value_at(logs[node], at, (0, 0))[0] for node in (life.node, old.node))
-            why = f": {life.node} had only {has} of {needs} entries" if has < needs else ""
+            why = (
+                f": {life.node} had only {has} of the leader's {needs} entries"
+                if has < needs
+                else ""
+            )
             yield _anomaly(
                 "leadership transfer failed",
                 f"{old.node}, the leader of term {old.term}, handed over to {life.node}, but nobody"
@@ -476,7 +483,7 @@ def _stalled(
                     "nothing is committed",
                     f"{led.node}, leader of term {term}, appended entry {index} at"
                     f" {at / 1e9:.3f} s; {patience.commit / 1e9:.1f} s later it was not yet"
-                    f" committed, although no fault hit the majority {', '.join(sorted(rest))}",
+                    f" committed, although no fault hit the majority ({', '.join(sorted(rest))})",
                     led.node,
                     since=at,
                     at=by,

@@ -102,7 +102,11 @@ class ElementModel(Protocol):
     """
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return tags for the changes that the operation makes, such as ("added", 3)."""
+        """Return a tag for each change that the operation makes, such as ("added", 3).
+
+        Explanations match these tags with those of ``relies_on``, to find which operations depend
+        on this one.
+        """
         ...
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
@@ -143,11 +147,11 @@ class Budget:
 def answers_in(history: History) -> Observations:
     """Count the answers in ``history`` that revealed state, such as reads that saw a value.
 
-    If there are none, the result's ``left_out`` says why. Cost: O(n).
+    If there are none, ``Observations.left_out`` says why. Cost: O(n).
     """
     used = history.observations()
     if used == 1 and all(type(op.call) is GenerateId for op in history.first_of_each_function()):
-        alone = (("identifiers with nothing to compare against", 1),)
+        alone = (("generated identifiers with no other to compare with", 1),)
         return Observations(used=0, what="identifiers", left_out=alone)
     return Observations(
         used=used,
@@ -159,7 +163,7 @@ def answers_in(history: History) -> Observations:
 def calls_that_saw_nothing(history: History) -> tuple[tuple[str, int], ...]:
     """Count calls by outcome, to show why a history without observations has none.
 
-    An example of a pair is ("failed calls", 3). Cost: O(n).
+    Return pairs such as ("failed calls", 3). Cost: O(n).
     """
     reasons = ("answers that revealed nothing", "failed calls", "calls of unknown outcome")
     counted = zip(reasons, history.counts(), strict=True)

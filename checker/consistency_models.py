@@ -110,9 +110,10 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
 )
 
 UNTESTED: Final = frozenset({"linearizable", "sequential"})
-"""The models that the transaction checker cannot test, and so never claims to hold.
+"""The consistency models that the transaction checker never reports as satisfied.
 
-They are about single objects, and no anomaly in ``RULES_OUT`` separates them from weaker models.
+They are about single objects. The checker knows no anomaly that violates only them and no weaker
+model, so it cannot test them.
 """
 
 _EVERY: Final = (

@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Vote
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
 SPARES_DISKS: Final = EFFECTS.keys() - kinds_that(Effect.FORGETS)
-"""Faults that never destroy data that the disk has confirmed as durable."""
+"""The kinds of fault that never destroy durable data."""
 
 ELECTIONS_TOLD: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
@@ -86,7 +86,7 @@ def check_liveness(events: Iterable[Event], traces: Mapping[str, Sequence[NodeEv
 
 
 def _last_words(death: NodeDied) -> str:
-    """Say why a node died; if it stopped on a violated invariant, begin with that message."""
+    """Say why a node died; if it reported a violated invariant, begin with its report."""
     when = f"at {death.time / 1e9:.3f} s"
     prefix, _, wrong = death.status.partition("invariant violated: ")
     if not prefix and wrong.startswith(death.node):
@@ -122,8 +122,7 @@ def _forgotten(
 def _stuck(event: Settled) -> tuple[str, ...]:
     """Return the nodes to blame for a cluster that did not settle.
 
-    Prefer the nodes that are stuck on their own, rather than waiting for another node. If there are
-    none, return all stuck nodes.
+    These are the stuck nodes that wait for no other node or, if there are none, all stuck nodes.
     """
     by_themselves = [wait for wait in event.waits if not wait.awaits]
     return tuple(dict.fromkeys(wait.node for wait in by_themselves or event.waits))
@@ -138,7 +137,7 @@ def _waits(event: Settled) -> Iterator[str]:
 def _elections(traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
     """Describe the latest elections, one line each: candidates, votes and winner.
 
-    A last line names the nodes that asked for pre-votes in the highest term, if any did.
+    The final line names the nodes that asked for pre-votes in the highest term, if any did.
     """
     candidates: dict[int, list[str]] = {}
     votes: dict[int, list[str]] = {}

@@ -123,7 +123,7 @@ def _latency(durations: Int64s) -> Latency:
 def _unavailable(columns: Columns) -> tuple[TimeSpan, ...]:
     """Return the periods longer than ``UNAVAILABLE_AFTER`` in which no operation was answered.
 
-    A gap begins only once some operation is waiting; before that, the clients are merely idle.
+    A period begins only once some operation is waiting; until then, the clients are merely idle.
     """
     if not columns.invoked.size:
         return ()

@@ -54,8 +54,8 @@ class Anomaly:
         at: The time at which it became visible, in nanoseconds of the run. If the checker does not
             set it, ``moments.in_time`` does; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
-        until: The original value of ``at``; set only if a diagnosis has moved ``at`` to the time of
-            the cause.
+        until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
+            the time of the cause.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
         order: A valid order of the operations answered before the culprit; a long order is cut down
@@ -92,7 +92,7 @@ class Observations:
         used: The number of answers that were judged.
         what: A plural noun for those answers: "reads", "snapshots of all accounts".
         left_out: The number of other answers that could not be used, by reason. A reason is a
-            plural, too: "reads that answered nil".
+            plural noun phrase, too: "reads that answered nil".
     """
 
     used: int
@@ -101,7 +101,7 @@ class Observations:
 
     @property
     def left_out_in_words(self) -> str:
-        """Describe ``left_out``, as in "left out: 3 reads without an answer"; "" if it is empty."""
+        """Describe unused answers, as in "left out: 3 reads without an answer"; "" if none."""
         reasons = ", ".join(counted_phrase(count, why) for why, count in self.left_out if count)
         return f"left out: {reasons}" if reasons else ""
 
@@ -111,14 +111,14 @@ class Valid:
     """The verdict that something was observed, and that nothing is wrong with it.
 
     ``note`` says what was observed ("4,203 reads; left out: 2 reads without an answer").
-    ``concluded`` creates such a verdict.
+    Checkers create this verdict with the function ``concluded``.
     """
 
     observed: Observations
     note: str = ""
 
     def __post_init__(self) -> None:
-        assert self.observed.used > 0, "a check that observed nothing is inconclusive"
+        assert self.observed.used > 0, "a valid verdict needs at least one observation"
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +134,7 @@ class Invalid:
     more: int = 0
 
     def __post_init__(self) -> None:
-        assert self.anomalies, "an invalid verdict carries its evidence"
+        assert self.anomalies, "an invalid verdict needs at least one anomaly"
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +154,7 @@ SHOWN_MAX: Final = 10
 def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") -> Verdict:
     """Return the verdict of a checker that has looked at everything.
 
-    It is invalid if anything was found, inconclusive if nothing was observed, and valid otherwise.
+    It is invalid if there is an anomaly, inconclusive if no answer was used, and valid otherwise.
 
     Args:
         found: All anomalies; the first ``SHOWN_MAX`` of each kind are kept, the others are counted.

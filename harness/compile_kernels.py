@@ -30,13 +30,19 @@ INITIAL: Final = {"semaphore": 2}
 """Initial values for the objects in the sample histories, by model; other objects begin empty."""
 
 SKEWED: Final = 20_000
-"""The number of transactions in ``_write_skews``; smaller histories do not use the kernels."""
+"""The length of a sample history: enough transactions for the checker to use compiled kernels."""
 
 BLIND: Final = 100
-"""The number of transactions with blind writes in ``_fractured_read`` and ``_out_of_order``."""
+"""The number of writing transactions in the sample histories that leave the order of writes open.
+
+Checking these samples compiles the kernels that search for an order.
+"""
 
 CONCURRENT: Final = 16
-"""The number of writes in ``_hard_violation``; with fewer, the search needs no larger tables."""
+"""The number of concurrent writes in the sample history for the linearizability search.
+
+It is large enough to make the search grow its tables, so that the code for that is compiled too.
+"""
 
 
 def compile_kernels() -> int:
@@ -67,11 +73,13 @@ def compile_kernels() -> int:
         checker = TransactionChecker(workload)
         verdict = checker.check(_write_skews(lists=WORKLOADS[workload].lists), Budget())
         assert isinstance(verdict, Invalid), (
-            "the sample has no cycle, so the cycle search never ran"
+            "_write_skews() was not judged invalid, so the cycle search may not be compiled"
         )
     for level in DEMANDS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
-        assert isinstance(verdict, Invalid), "the sample did not exhaust the search for an order"
+        assert isinstance(verdict, Invalid), (
+            f"_fractured_read() was not judged invalid under {level}"
+        )
     verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
     assert isinstance(verdict, Valid), "no serial order was found for the serializable sample"
     return len(files) + len(WORKLOADS)
@@ -111,7 +119,8 @@ def _journal(path: Path) -> Path:
 def _write_skews(*, lists: bool) -> History:
     """Return a history of write skews: pairs of transactions that read each other's keys.
 
-    Each pair is a dependency cycle, so the kernels that search cycles are compiled, too.
+    Each pair is a dependency cycle, so checking the history compiles the kernels that search
+    cycles.
     """
     return History.of(
         Op(
@@ -167,4 +176,4 @@ def _out_of_order() -> History:
 
 
 if __name__ == "__main__":
-    print(f"compiled all kernels, using {compile_kernels()} histories", file=sys.stderr)
+    print(f"compiled all kernels by checking {compile_kernels()} sample histories", file=sys.stderr)

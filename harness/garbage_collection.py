@@ -12,7 +12,7 @@ def uncollected() -> Iterator[None]:
     """Suspend cyclic garbage collection inside this context.
 
     Histories hold no cycles, yet scanning millions of operations for cycles takes a third of the
-    time needed to read a file.  Objects that are still alive afterwards are never searched again.
+    time needed to read a file.  Objects still alive afterwards are exempt from all later scans.
     """
     enabled = gc.isenabled()
     gc.disable()

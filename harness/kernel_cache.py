@@ -43,8 +43,8 @@ def use_kernel_cache(root: Path = _ROOT) -> None:
 def _digest(root: Path) -> str:
     """Return a hash of all source files on which kernels depend.
 
-    A file is included if it defines kernels, has "kernel" in its path, or supplies constants to a
-    file of those two kinds.
+    These are the files that define kernels or have "kernel" in their path, plus the files from
+    which they import constants.
     """
     found = (path for package in _PACKAGES for path in (root / package).rglob("*.py"))
     sources = {path.relative_to(root).as_posix(): path.read_bytes() for path in found}

@@ -99,8 +99,7 @@ def not_one_of(name: str, known: Iterable[str]) -> str:
 
 def not_a_bug(name: str, known: Iterable[str]) -> str:
     """Return the error message for an unknown bug, without listing the many known ones."""
-    there = "the bugs that 'hearsay run --bug list' names"
-    return f"{name!r} is not one of {there}{_perhaps(name, known)}"
+    return f"{name!r} is not a known bug (see 'hearsay run --bug list'){_perhaps(name, known)}"
 
 
 def require_known(option: str, wanted: Sequence[object], known: Iterable[object]) -> None:
@@ -125,8 +124,8 @@ def seeds_of(text: str) -> range:
     """Parse a range of seeds, "A..B" (inclusive), or a single seed, "A".
 
     Raises:
-        BadInput: The text means no seed, or more than ``SEEDS_MAX``.  The message does not name
-            the option or field; the caller adds that.
+        BadInput: The text is malformed, or the range is empty or longer than ``SEEDS_MAX``.  The
+            message does not name the option or field; the caller adds that.
     """
     match = _SEEDS.fullmatch(text)
     if match is None:

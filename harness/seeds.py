@@ -7,7 +7,7 @@ from hashlib import blake2b
 
 
 def derive(seed: int, *path: str) -> random.Random:
-    """Return an independent random generator for ``seed`` and the stream name ``path``.
+    """Return an independent random generator for ``seed``; the strings in ``path`` name it.
 
     Equal arguments give equal streams, in every process and on every machine.
     """

@@ -35,7 +35,7 @@ from hearsay.histories.op import Op
 
 CHECK_SECONDS: Final = 120.0
 SEED: Final = 0
-"""The default seed is fixed, so that a test repeats the same plan; pass others for more plans."""
+"""The default seed.  It is fixed, so that a test makes the same calls and faults every time."""
 
 TIME_S: Final = 10.0
 
@@ -134,7 +134,7 @@ class SimulatedRuns:
 
 @dataclass(frozen=True, slots=True)
 class CheckedHistory:
-    """A callable that checks histories; it appends an explanation of each failure to ``told``."""
+    """A callable that checks histories.  The list ``told`` collects a report of each failure."""
 
     told: list[str] = field(repr=False)
 
@@ -150,8 +150,8 @@ class CheckedHistory:
 
         Args:
             history: A file, or the operations themselves.
-            model: The model against which the history must be linearizable; a register with
-                compare-and-set unless given.
+            model: The model against which the history must be linearizable. The default is a
+                register with compare-and-set.
             workload: A workload whose checkers judge instead.
             consistency_model: The isolation that transactions must have, such as "serializable".
 

@@ -50,7 +50,7 @@ def spent_after(seconds: float) -> Callable[[], bool]:
 
 
 async def pause(seconds: float) -> None:
-    """Sleep for ``seconds`` while other tasks run; for polling what cannot be awaited."""
+    """Sleep for ``seconds`` while other tasks run, for example between two polls."""
     import asyncio  # noqa: PLC0415  It takes long to load, and judging does not need it.
 
     await asyncio.sleep(seconds)

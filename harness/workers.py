@@ -35,8 +35,8 @@ def spread(
 class Crew(Generic[Item, Result]):
     """A pool of ``jobs`` worker processes that apply the same function to items.
 
-    If ``jobs`` is 1 and there is no ``lost`` callback, the work is done in the calling process. The
-    workers are killed when the ``with`` block ends or the calling process dies.
+    If ``jobs`` is 1 and ``lost`` is ``None``, the work is done in the calling process. The workers
+    are killed when the ``with`` block ends or the calling process dies.
     """
 
     def __init__(
@@ -51,8 +51,8 @@ class Crew(Generic[Item, Result]):
         """Start the processes.
 
         Args:
-            lost: Makes the result of an item whose process died, from the item and the reason;
-                a new process then takes over.  If it is given, a process is forked even if ``jobs``
+            lost: Called with (work item, reason) if a process dies; returns a substitute result. A
+                new process then takes over.  If it is given, a process is forked even if ``jobs``
                 is 1.
             seconds_max: A process that takes longer for one item is killed.
             meanwhile: Called about every quarter of a second while items are worked on.
@@ -141,7 +141,7 @@ class _Worker(Generic[Item, Result]):
         theirs.close()
 
     def end_if_overdue(self) -> None:
-        """Kill this worker if its current task is overdue; ``result`` raises ``WorkerEnded``."""
+        """Kill this worker if it is overdue.  ``result()`` will then raise ``WorkerEnded``."""
         if self.busy and self._too_late():
             self._process.kill()
 

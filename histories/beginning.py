@@ -45,13 +45,13 @@ from hearsay.histories.values import identity
 
 _START: Final = Nanos(0)
 _VERSIONS_MAX: Final = 100_000
-"""The highest initial version that is accepted: setting up version n adds n puts to the history."""
+"""The highest version that a key may start with: reaching version n adds n puts to the history."""
 
 
 def with_beginning(
     history: History, contents: Mapping[str, Value] | Value, functions: Iterable[str]
 ) -> History:
-    """Return the history with one more process, which writes the initial contents.
+    """Return the history with one more process, which writes each key's initial value.
 
     The operations of the new process come before all others.
 
@@ -98,7 +98,7 @@ def _filling(contents: Mapping[str, Value], functions: frozenset[str]) -> Iterat
         if "increment" in functions:
             if not isinstance(value, int) or isinstance(value, bool):
                 raise ValueError(
-                    f"counter {describe_key(key)} needs an integer, not {describe_value(value)}"
+                    f"counter {describe_key(key)} must be an integer, not {describe_value(value)}"
                 )
             yield Increment(key, value), Ok()
         elif "put" in functions:
@@ -138,7 +138,7 @@ def _single(key: str, value: Value) -> Scalar:
 
 
 def _versioned(key: str, value: Value) -> tuple[Scalar, int]:
-    """Split an initial ``[value, version]`` pair; a plain value gets version 1."""
+    """Return a key's initial value as (value, version); the version is 1 if none is given."""
     match value:
         case (held, int() as version) if 0 < version <= _VERSIONS_MAX:
             return held, version
@@ -191,10 +191,10 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 
 
 def tells_only_beginning(history: History) -> bool:
-    """Return whether there are observations, but they only reveal the objects' initial values.
+    """Return whether all observations (at least one) are used up by inferring initial values.
 
-    That is the case if each observation is the first one of an object whose initial value was
-    inferred by ``first_seen``. A check of such a history would prove nothing.
+    ``first_seen`` infers an object's initial value from its first observation, so that observation
+    cannot be wrong. If there are no others, checking the history would prove nothing.
     """
     contents = first_seen(history)
     answered = [op for op in history.ops if observes(op.call, op.outcome)]
@@ -207,7 +207,7 @@ def tells_only_beginning(history: History) -> bool:
 
 
 def _parts(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
-    """Yield (step, answer) for each step of ``op``; a step without an answer gets ``None``.
+    """Yield (step, answer or ``None``) for each step of a transaction, or for a plain call.
 
     Reads of keys that the same transaction has overwritten are left out.
     """
@@ -238,7 +238,7 @@ class _Seen:
 
     Attributes:
         untouched: If true, use only answers from before the first call that changes the object.
-        contents: The initial value of each key that an answer has revealed, ``None`` if unknown.
+        contents: The initial value of each key seen so far; ``None`` if the answers do not show it.
         put: The values that calls have put into each object.
         texts: The keys that received an append. For these, the attribute ``put`` holds the appended
             pieces, not whole values.
@@ -257,7 +257,7 @@ class _Seen:
     certain: dict[tuple[int, str], int] = field(default_factory=dict)
 
     def called(self, op: int, call: Call | Micro) -> None:
-        """Record that ``call`` was invoked: from now on its effect may be seen."""
+        """Record that ``call`` was invoked, so later answers may show what it writes."""
         match call:
             case Write(value=value) | CompareAndSet(replacement=value):
                 self._put(call.key, value)
@@ -281,7 +281,7 @@ class _Seen:
         """Record what an answer reveals about the initial value of its object.
 
         For example, a read of a value that no call has written yet reveals that value. Usually only
-        the first such answer counts; for queues and logs, each may reveal another element.
+        the first such answer counts; for queues and logs, each answer may reveal another element.
         """
         key = call.key
         if self.untouched and (key in self.put or key in self.sums):
@@ -292,12 +292,12 @@ class _Seen:
                 self.sums[key].ended += by
             case Dequeue() if answer is not None and identity(answer) not in self._there(key):
                 held = self.contents.get(key) or ()
-                assert isinstance(held, tuple), "the contents of a queue are a tuple"
+                assert isinstance(held, tuple), "the contents of a queue must be a tuple"
                 self.contents[key] = (*held, answer)  # type: ignore[arg-type]  # A single value.
             case Poll() if isinstance(answer, tuple):
                 held, new = self.contents.get(key) or (), self._not_put(key, answer[1::2])
-                assert isinstance(held, tuple), "the contents of a log are a tuple"
-                assert isinstance(new, tuple), "_not_put returns a tuple for a poll"
+                assert isinstance(held, tuple), "the contents of a log must be a tuple"
+                assert isinstance(new, tuple), "the new elements of a poll must be a tuple"
                 self.contents[key] = (*held, *new)
                 for element in new:  # Later polls see the same element.
                     self._put(key, element)
@@ -319,7 +319,7 @@ class _Seen:
         return self.put.get(key, set())
 
     def _not_put(self, key: str, answer: Value) -> Value:
-        """Return the part of ``answer`` that no call wrote to ``key``: it was there initially.
+        """Return what ``key`` held initially: the part of ``answer`` that no call wrote.
 
         Return ``None`` if the answer does not reveal the initial value.
         """

@@ -32,8 +32,7 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
     """A call that sets ``key`` to ``replacement`` if it holds ``expected``.
 
     It returns the value that ``key`` held at that instant, so it succeeded exactly if that value
-    equals ``expected``.  A mismatch is therefore ``Ok`` too, and reveals as much as a read does.
-    That lets a history be checked in polynomial time.
+    equals ``expected``.  A mismatch is therefore ``Ok`` too, and can be checked like a read.
     """
 
     key: str
@@ -45,8 +44,8 @@ class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
     """A call that sets ``key`` to ``value`` if the key's current version is ``version``.
 
     A successful put increments the version; an absent key has version 0. The call returns whether
-    the versions matched, or no value if the client cannot tell. Even in that case, the put cannot
-    take effect after it has returned. A ``Read`` of such a key returns its value and its version.
+    the versions matched, or no value if the client cannot tell. Either way, the put cannot take
+    effect after it has returned. A ``Read`` of such a key returns its value and its version.
     """
 
     key: str
@@ -109,7 +108,7 @@ class Increment(Struct, frozen=True, gc=False, tag_field="f", tag="increment"):
 
 
 class Acquire(Struct, frozen=True, gc=False, tag_field="f", tag="acquire"):
-    """A call that takes ``permits`` of the lock or semaphore at ``key`` for ``owner``.
+    """A call by which ``owner`` takes the lock at ``key``, or some of a semaphore's permits.
 
     It returns no value, or one fencing token.
     """
@@ -170,8 +169,8 @@ Micro: TypeAlias = Read | Write | Append | Send | Poll
 class Txn(Struct, frozen=True, gc=False, tag_field="f", tag="txn"):
     """A call that executes several steps atomically and in order.
 
-    ``micro`` lists the steps, each with a key of its own. The transaction's ``key`` names the whole
-    store. The call returns one value for each ``Read``, ``Send`` and ``Poll``, in order.
+    ``micro`` lists the steps, each with a key of its own. ``key`` is only a label for the store as
+    a whole. The call returns one value for each ``Read``, ``Send`` and ``Poll``, in order.
     """
 
     key: str
@@ -250,7 +249,7 @@ def function_of(call: Call | Micro) -> str:
 
 
 def functions_of(call: Call) -> tuple[str, ...]:
-    """Return the call's function, then the distinct ones of its steps: ("txn", "read", "write")."""
+    """Return the call's function and each function that its steps use: ("txn", "read", "write")."""
     steps = {function_of(step) for step in call.micro} if isinstance(call, Txn) else set[str]()
     return function_of(call), *sorted(steps)
 

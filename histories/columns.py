@@ -49,7 +49,7 @@ FUNCTIONS: Final = (
     *("read", "write", "cas", "append", "add", "remove", "contains", "enqueue", "dequeue"),
     *("increment", "acquire", "release", "generate-id", "put", "transfer", "txn"),
 )
-"""The tags of all calls; ``Columns.f`` holds indices into this tuple."""
+"""The function names of all calls; ``Columns.f`` holds indices into this tuple."""
 
 SAMPLES: Final[tuple[Call, ...]] = (
     *(Read(""), Write("", 0), CompareAndSet("", 0, 0), Append("", 0), Add("", 0), Remove("", 0)),
@@ -133,7 +133,7 @@ class Columns:
 
 
 def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
-    """Renumber the elements by first occurrence, row by row: [[7, 3, 7]] becomes [[0, 1, 0]].
+    """Renumber the elements by first occurrence: [[7, 3], [9, 7]] becomes [[0, 1], [2, 0]].
 
     ``NO_VALUE`` stays as it is.
 
@@ -216,7 +216,7 @@ The kinds are: no value, each empty value (None, (), ""), False, and anything el
 
 @cache
 def _observes_by() -> Bools:
-    """Return a table that says which answers to which calls are observations.
+    """Return a table of whether an answer is an observation, by kind of call and of answer.
 
     It has a row for each call in ``SAMPLES``, and a column for each answer in ``_ANSWERS``.
     """
@@ -242,7 +242,7 @@ def number_of_call(call: Call) -> int:
 
 
 def arguments(call: Call) -> tuple[Value, ...]:
-    """Return the call's values by column: ``()``, ``(argument,)`` or ``(argument, expected)``."""
+    """Return the call's values for ``Columns.argument`` and ``.expected``, as far as it has any."""
     match call:
         case Read() | Dequeue() | GenerateId() | Transfer() | Txn():
             return ()

@@ -15,8 +15,8 @@ class MalformedHistory(HistoryError, ValueError):
         file: The file that it was read from, if any.
         line: The line in that file, counted from 1.
         column: The column in that line, counted from 1.
-        field: The name of the wrong field.
-        op: The index of the operation that breaks a law of ``Op``.
+        field: The name of the offending field.
+        op: The index of the operation that breaks an invariant of ``Op``.
     """
 
     def __init__(

@@ -1,7 +1,7 @@
 """A finished history: the operations of all clients, and the faults that were active meanwhile.
 
-Only large histories are kept as arrays, or turned into them.  A small one is judged without numpy,
-because importing numpy would take longer than the whole check.
+Only large histories use arrays.  A small one is judged without numpy, because importing numpy would
+take longer than the whole check.
 """
 
 from __future__ import annotations
@@ -189,7 +189,9 @@ def _require_laws(ops: Sequence[Op]) -> None:
         if free == FOREVER:
             raise _broken(op, "process", f"{op.process} calls again after an indeterminate op")
         if op.invoked < free:
-            raise _broken(op, "process", f"{op.process} already has an op in flight until {free}")
+            raise _broken(
+                op, "process", f"{op.process} already has an op in flight until time {free}"
+            )
         free_from[op.process] = op.completed
         if isinstance(op.outcome, Ok) and not answers_with(op.call, len(op.outcome.values)):
             raise _broken(

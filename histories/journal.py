@@ -90,7 +90,7 @@ class Journal:
     """The contents of a journal.
 
     Attributes:
-        events: ``events[i]`` is line ``i + 1``, so the first is ``Opened``.  An empty file has
+        events: ``events[i]`` is line ``i + 1``.  The first is always ``Opened``.  An empty file has
             none.
         torn: Describes the unfinished last line, which was left out; ``None`` if there is none.
         file: The path that it was read from, for messages.
@@ -103,7 +103,10 @@ class Journal:
 
 @dataclass(frozen=True, slots=True)
 class Trace:
-    """The events of one node.  ``events[i]`` is line ``i + 1``; for ``torn`` see ``Journal``."""
+    """The contents of one node's trace file.  ``events[i]`` is line ``i + 1`` of that file.
+
+    ``torn`` describes the unfinished last line, which was left out; ``None`` if there is none.
+    """
 
     events: tuple[NodeEvent, ...]
     torn: str | None

@@ -82,7 +82,7 @@ class LazyOps(Sequence[Op]):
     same operations.
 
     Attributes:
-        columns: The columns of the whole run.
+        columns: The arrays, with one row for each operation of the whole run.
         reason: Shape (n,); for a failed or indeterminate operation, an index into ``reasons``.
         reasons: The distinct reasons for failed and indeterminate outcomes, in any order.
         calls: The calls that columns cannot hold (transfers, transactions), by row of the run.
@@ -133,7 +133,7 @@ class LazyOps(Sequence[Op]):
     __hash__ = None  # type: ignore[assignment]  # hashing a whole run would be too slow
 
     def own_columns(self) -> Columns:
-        """Return ``columns``, reduced to the rows that belong to this sequence."""
+        """Return ``self.columns`` with only the operations selected by ``self.rows``."""
         return self.columns if self.rows is None else self.columns.only(self.rows)
 
     def by_key(self) -> Mapping[str, LazyOps]:

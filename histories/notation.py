@@ -63,11 +63,11 @@ Clock: TypeAlias = Callable[[Nanos], str]
 
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
-"""The allowance per operation in the limit that tells event numbers from real times.
+"""A generous bound on the events per operation, used to guess whether times are real.
 
-A file without times numbers its events, about two for each operation. So the times of n operations
-count as event numbers if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``. Real times, in
-nanoseconds, are far larger.
+A file without times numbers its events instead, about two for each operation. So the times of n
+operations count as event numbers if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``. Real
+times, in nanoseconds, are far larger.
 """
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
@@ -183,8 +183,8 @@ def clock_for_times(moments: Iterable[Nanos], last: int) -> Clock:
     """Return the shortest time format that keeps ``moments`` distinct, ignoring ``FOREVER``.
 
     ``last`` is the largest index of the operations that the moments belong to. If the moments are
-    not much larger than that index, they are event numbers rather than nanoseconds, and are shown
-    as such.
+    not much larger than that index, they merely count events (the file had no times), and are shown
+    as plain numbers.
     """
     times = {time for time in moments if time != FOREVER}
     if max(times, default=0) < _COUNTED_MAX + _COUNTED_MAX_PER_OP * last:
@@ -219,13 +219,13 @@ def print_history(history: History) -> str:
 
 
 def parse_history(text: str) -> History:
-    """Read a history in this notation; blank lines and ``#`` comments are skipped.
+    """Parse a history written with one operation per line; skip blanks and ``#`` comments.
 
     Lines may come in any order: operations are numbered by invocation, then by line.
 
     Raises:
-        MalformedHistory: A line is not an operation (the error has its number), or the operations
-            together break a law of ``Op``.
+        MalformedHistory: A line is not an operation (the error names the line), or the operations
+            together break an invariant of ``Op``.
     """
     lines: list[tuple[int, Op]] = []
     for number, line in enumerate(text.splitlines(), start=1):

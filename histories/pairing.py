@@ -36,7 +36,7 @@ def history_of(journal: Journal) -> History:
     """Return the history that a journal records.
 
     Raises:
-        MalformedHistory: The events break a law of ``Op`` (see ``pair``), or their times go
+        MalformedHistory: The events break an invariant of ``Op`` (see ``pair``), or their times go
             backwards.  The error has the file and the line.
     """
     return pair(_in_time(journal), file=journal.file)
@@ -71,9 +71,10 @@ def pair(
         lines: The line of each event, for errors; 1, 2, 3 ... if not given.
 
     Raises:
-        MalformedHistory: The events break a law of ``Op``: a process calls while its last call is
-            open or indeterminate, a completion has no invocation, operation numbers have gaps, time
-            goes backwards, or an answer has the wrong number of values.  The error has the line.
+        MalformedHistory: The events break an invariant of ``Op``: a process calls while its last
+            call is open or indeterminate, a completion has no invocation, operation numbers have
+            gaps, time goes backwards, or an answer has the wrong number of values.  The error names
+            the line.
     """
     pairing = _Pairing(file)
     for line, event in zip(count(1) if lines is None else lines, events, strict=False):
@@ -83,7 +84,7 @@ def pair(
 
 @dataclass(slots=True)
 class _Process:
-    """The state of one process: ``op`` is its latest operation, ``open`` true until that ends."""
+    """The state of one process: its latest operation (``op``), and whether that is still open."""
 
     op: int
     open: bool
@@ -170,7 +171,7 @@ class _Pairing:
             if process.retired:
                 raise self._broken(
                     "process",
-                    f"process {event.process} calls again after its indeterminate op {process.op}",
+                    f"process {event.process} cannot call after its indeterminate op {process.op}",
                 )
             if process.open:
                 raise self._broken(
@@ -179,7 +180,8 @@ class _Pairing:
                 )
             if event.time < process.free_from:
                 raise self._broken(
-                    "time", f"op {event.op} was invoked before op {process.op} completed"
+                    "time",
+                    f"op {event.op} began before op {process.op} of the same process completed",
                 )
             process.op, process.open = event.op, True
         self.invocations.append(event)
@@ -192,7 +194,7 @@ class _Pairing:
         process = self.processes.get(event.process)
         if process is None or not process.open or process.op != event.op:
             raise self._broken(
-                "op", f"process {event.process} completes op {event.op}, which is not its open call"
+                "op", f"process {event.process} completes op {event.op}, but is not waiting for it"
             )
         invoked = self.invocations[event.op]
         if not invoked.time <= event.time < FOREVER:

@@ -238,7 +238,7 @@ def linearizable_histories(
 
 
 class _Span(NamedTuple):
-    """The interval of one operation, and its process.  A ``lost`` operation is never answered."""
+    """The interval and process of one operation.  If ``lost`` is true, it gets no answer."""
 
     process: int
     invoked: int
@@ -255,7 +255,7 @@ class _Drawn(NamedTuple):
 
 @cache
 def _spans(*, ops_max: int, processes_max: int) -> st.SearchStrategy[list[_Span]]:
-    """Draw intervals in the order of invocation.  They shrink toward fewer, sequential ones."""
+    """Draw the intervals of operations, sorted by start.  They shrink to fewer, sequential ones."""
     drawn = st.builds(
         _Drawn,
         st.integers(0, processes_max - 1),

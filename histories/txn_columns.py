@@ -140,7 +140,10 @@ class _Table:
         self.values: list[Value] = []
         self._versions: list[dict[Hashable, int]] = []
         self._read_at, self._read = array("q"), array("i")
-        """The step index of each register read, and the version it saw (NO_VERSION for nil)."""
+        """The reads of registers: each one's index among all steps, and the version it saw.
+
+        A read of nil saw ``NO_VERSION``.
+        """
         self._seen: list[list[tuple[Value, ...]]] = []
         self._seen_at: list[array[int]] = []
 

@@ -26,7 +26,7 @@ class UnsupportedFault(NemesisError):
 
 
 class CannotBite(NemesisError):
-    """A fault would have no effect on this system, although the system supports it."""
+    """A fault would have no effect, as when it cuts proxies that the nodes' traffic bypasses."""
 
 
 class MalformedSchedule(NemesisError, ValueError):

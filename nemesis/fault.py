@@ -117,9 +117,9 @@ Fault: TypeAlias = (
 def kind_of(fault: Fault) -> str:
     """Return the fault's name in journals: "isolate", "kill" ...
 
-    Checkers assume that a name such as "isolate" means that links were cut. So a partition that
-    only degrades its links is named after their condition instead, such as "slow". The same goes
-    for an ``Impair``.
+    A partition can be set to degrade its links instead of cutting them. It is then named after the
+    links' condition ("slow"), because checkers take a partition's own name ("isolate", "bridge") to
+    mean a cut. An ``Impair`` fault is always named after its condition.
     """
     if isinstance(fault, Impair) or (isinstance(fault, Partition) and fault.how != CUT):
         return name_of(fault.condition)

@@ -1,4 +1,4 @@
-"""Inject faults into a system and undo them, through the system's capabilities only."""
+"""Inject faults into a system and undo them, using only interfaces such as ``Killable``."""
 
 from __future__ import annotations
 
@@ -109,11 +109,10 @@ async def _sources(fault: Fault, system: SystemUnderTest) -> Mapping[NodeId, Nod
 
 
 async def undo(injected: Injected, system: SystemUnderTest) -> Evidence:
-    """Undo what ``inject`` did, and return when that is done.
+    """Undo what ``inject`` did, and wait for that to finish.
 
     Returns:
-        An ``Evidence`` with the fault's effect or what was undone, in words ("dropped 812 bytes on
-        4 links"), and whether the fault took effect.
+        A description ("dropped 812 bytes on 4 links"), and whether the fault took effect.
     """
     fault = injected.fault
     capable: Any = system

@@ -1,8 +1,8 @@
 """The kinds of faults that users can ask for by name, such as "partition" or "kill".
 
 Each kind stands for a list of *variants*. A variant is a single fault, such as "isolate the
-leader", or a ``FaultSeries``. The variant aimed at the leader comes first. Users can also name one
-of the faults within a kind: "bridge" instead of "partition".
+leader", or a ``FaultSeries``. The variant aimed at the leader comes first. Users can also ask for
+just one sort of fault from a kind: "bridge" instead of "partition".
 """
 
 from __future__ import annotations
@@ -150,8 +150,8 @@ def variants_of(kind: str, nodes: Sequence[NodeId]) -> Sequence[Variant]:
 def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
     """Return the kinds of faults that a system with only these ``capabilities`` supports.
 
-    Kinds that act on single calls are left out, because a proxy cannot tell the calls of an unknown
-    system apart.
+    Kinds that act on single RPCs are always left out, because they also need a proxy that can parse
+    the system's protocol.
     """
 
     def suffers(fault: Fault) -> bool:
@@ -163,7 +163,7 @@ def suffered_by(capabilities: Collection[type]) -> tuple[str, ...]:
 
 
 def faults_of(variants: Iterable[Variant]) -> tuple[Fault, ...]:
-    """Return the distinct faults in ``variants``, each of which is a fault or a series of them."""
+    """Return the distinct faults in ``variants``, with each ``FaultSeries`` unpacked."""
     found: dict[Fault, None] = {}
     for variant in variants:
         found |= dict.fromkeys(variant.faults if isinstance(variant, FaultSeries) else (variant,))
@@ -225,7 +225,7 @@ _LATE_ENDS: Final = tuple(
     )
     for whom, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
 )
-"""The variants of "slow-close": delay the closing of connections, and kill a node to close some."""
+"""The faults of the kind "slow-close": kill a node, and let its peers see the disconnect late."""
 
 
 _GOSSIP: Final = Meddled(Meddling.DROP_REQUEST, methods=("HeartbeatRPC",))
@@ -361,7 +361,7 @@ class FaultKind:
 
     Attributes:
         summary: One line that describes it.
-        variants: A function that returns the variants for a cluster of the given nodes. The variant
+        variants: A function that returns the concrete faults of this kind, given the nodes. The one
             aimed at the leader comes first.
         nodes_min: The size of the smallest cluster in which it can be injected.
         unsafe_for_leases: True if clocks may go wrong by more than leases allow for.
@@ -396,7 +396,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         _always(*_CLOCK),
         unsafe_for_leases=True,
     ),
-    "drift": FaultKind("clocks drift apart, within what leases tolerate", _always(*_DRIFT)),
+    "drift": FaultKind("clocks drift apart, too little to break leases", _always(*_DRIFT)),
     "power": FaultKind("machines lose power, so unsynced writes are lost", _always(*_POWER)),
     "crash": FaultKind(
         "processes crash at critical moments, such as between sync and answer", _always(*_CRASH)
@@ -410,7 +410,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
     "outage": FaultKind("all nodes are down at the same time", _always(*_OUTAGE)),
     "skew": FaultKind(
-        "clocks are wrong, and later set right", _always(*_SKEW), unsafe_for_leases=True
+        "clocks run ahead or behind, then are corrected", _always(*_SKEW), unsafe_for_leases=True
     ),
     "strobe": FaultKind(
         "clocks jump forward and back all the time", _always(*_STROBE), unsafe_for_leases=True
@@ -511,13 +511,13 @@ _SOME: Final = tuple(NodeId(f"n{number}") for number in range(5))
 """The nodes of a sample cluster that is large enough for every variant of every kind."""
 
 ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
-"""The fault kinds that work on any system, because they need only process signals and proxies."""
+"""The fault kinds that work on any system, because Unix signals and proxies are all they need."""
 ANY_CLOCK: Final = suffered_by((Skewable,))
-"""The fault kinds that a system supports if a library fakes its clocks."""
+"""The further fault kinds that work on any system whose clocks libfaketime can control."""
 ANY_LINES: Final = ("weather",)
-"""The fault kinds that a system supports if its nodes exchange one message per line of text.
+"""The further fault kinds that work on any system whose nodes send one message per line of text.
 
 "weather" loses, repeats and reorders single messages, so a proxy must know where each one ends.
 """
 ANY_FILES: Final = ("tear", "flip-bit", "power", "fill-disk")
-"""The fault kinds that act on a node's files; they are possible if Hearsay runs the nodes."""
+"""The fault kinds that act on a node's files.  They work only on nodes that Hearsay starts."""

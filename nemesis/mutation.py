@@ -98,9 +98,9 @@ def _retargeted(
 def _taken_over(
     rng: random.Random, steps: Steps, others: Steps, nodes: Sequence[NodeId], until_ns: int
 ) -> Steps:
-    """Add a random fault from the other schedule.
+    """Return the schedule ``steps`` plus a random fault from a second schedule, ``others``.
 
-    It keeps its start time, or begins at the moment when a random fault of this schedule ends.
+    The new fault keeps its start time, or begins when a random fault of ``steps`` ends.
     """
     if not others:
         return _repeated(rng, steps, others, nodes, until_ns)

@@ -48,8 +48,8 @@ class Outage:
         1. If the target is a role, such as the leader, overlapping faults must leave a majority in
            action. So the fault may hit fewer nodes than planned, or none. In a cluster of one or
            two nodes, one node may be put out of action.
-        2. If the target is ``Named`` or ``All``, that limit does not apply. The result's ``note``
-           says so if overlapping faults leave no majority.
+        2. If the target is ``Named`` or ``All``, that limit does not apply. If overlapping faults
+           leave no majority, the result's ``note`` reports it.
 
         Raises:
             NobodyToHit: None of the targets runs, or no majority would be left.
@@ -71,9 +71,10 @@ class Outage:
         return self._within_minority(chosen, scene) if fault.silences and not asked else chosen
 
     def lost_majority(self, nodes: Iterable[NodeId], scene: Scene) -> str:
-        """Return a note if hitting ``nodes`` as well leaves no majority in action, else "".
+        """Return a note for the journal if overlapping faults cost the majority, else "".
 
-        The result is also "" if no member was stopped or isolated before.
+        ``nodes`` are about to be hit. The note names the members that earlier faults have put out
+        of action. If there are none, no faults overlap, so there is no note.
         """
         before = self.silent - self.removed
         after = before.union(nodes) - self.removed
@@ -89,10 +90,12 @@ class Outage:
             return hit
         if spare <= 0:
             out = _said(others, "already out of action")
-            raise NobodyToHit(f"{out}, and one more would leave no majority")
+            raise NobodyToHit(f"{out}; hitting another node would leave no majority")
         chosen = scene.rng.sample(members, spare)
         nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
-        note = f"hit fewer nodes to keep a majority, as {_said(others, 'already out of action')}"
+        note = (
+            f"some nodes were spared to keep a majority: {_said(others, 'already out of action')}"
+        )
         return Resolved(nodes, "; ".join(filter(None, (hit.note, note))))
 
     def _may_lose(self, scene: Scene) -> int:

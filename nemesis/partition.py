@@ -1,8 +1,8 @@
 """The shapes of partitions, as the links that they cut (Jepsen calls these grudges).
 
 Only links between nodes are cut.  Clients still reach every node, so their calls can expose a stale
-leader. A node's place in the list passed in decides which side of the partition it is on, so
-callers shuffle the list.
+leader. The functions here assign nodes to sides by their position in a list, so callers shuffle
+that list first.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def bridge(order: Sequence[NodeId]) -> frozenset[Link]:
 
 
 def non_transitive(order: Sequence[NodeId]) -> frozenset[Link]:
-    """Return the links to cut between the first two nodes of ``order``; the rest hear both.
+    """Return the links between the first two nodes: cutting them leaves all other links intact.
 
     A cluster of two nodes is simply split.
     """
@@ -84,7 +84,7 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
 
 
 def cuts_in(words: str) -> tuple[Link, ...]:
-    """Find the cuts that ``describe_cuts`` wrote in ``words``; return their links, sorted."""
+    """Parse a text that contains the output of ``describe_cuts``; return the cut links, sorted."""
     found = set[Link]()
     for source, arrow, target in _CUT.findall(words):
         found.add(Link(source, target))

@@ -37,10 +37,10 @@ class Pace:
     def __post_init__(self) -> None:
         if not 0 < self.duration_min_ns <= self.duration_max_ns:
             raise ImpossiblePlan(
-                f"duration: {self.duration_min_ns}..{self.duration_max_ns} ns is not positive"
+                f"duration: {self.duration_min_ns}..{self.duration_max_ns} ns needs 0 < min <= max"
             )
         if min(self.first_ns, self.recovery_ns, self.tail_ns) < 0:
-            raise ImpossiblePlan("first, recovery and tail must not be negative")
+            raise ImpossiblePlan("first_ns, recovery_ns and tail_ns must not be negative")
         if self.interval_ns < self.duration_min_ns + self.recovery_ns:
             raise ImpossiblePlan(
                 f"interval: {self.interval_ns} ns has no room for a fault of"
@@ -61,7 +61,7 @@ def plan(
     """Draw a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
     The kinds take turns, and each kind uses all its variants before it repeats one. If the run is
-    too short for ``pace``, it gets a single fault, from a quarter to three quarters of its time.
+    too short for ``pace``, a single fault lasts from 25% to 75% of the run.
 
     Args:
         rng: The only source of randomness.
@@ -74,7 +74,8 @@ def plan(
             plans are drawn and merged.
 
     Raises:
-        ImpossiblePlan: A kind is unknown or needs more nodes, or there is no time.
+        ImpossiblePlan: A kind is unknown or needs more nodes, or ``until_ns`` or ``at_once`` is not
+            positive.
     """
     if until_ns <= 0:
         raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")

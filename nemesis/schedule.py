@@ -62,7 +62,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
             if step.at_ns + step.duration_ns > TIME_MAX_NS:
                 field = "at_ns" if step.at_ns > TIME_MAX_NS else "duration_ns"
                 raise MalformedSchedule(
-                    f"step {number}: {field}: the fault ends after the limit, {TIME_MAX_NS}"
+                    f"step {number}: {field}: the fault ends after the limit of {TIME_MAX_NS} ns"
                 )
             self._check_healing(number, step, ended_ns)
             began_ns = step.at_ns
@@ -74,7 +74,9 @@ class Schedule(Struct, frozen=True, kw_only=True):
             rule = (
                 "the last step must be heal-all" if last else "only the last step can be heal-all"
             )
-            raise MalformedSchedule(f"step {number}: fault: {step.fault.describe()}; {rule}")
+            raise MalformedSchedule(
+                f"step {number}: fault: {rule} (found: {step.fault.describe()})"
+            )
         if last and step.duration_ns:
             raise MalformedSchedule(
                 f"step {number}: duration_ns: {step.duration_ns}, but must be 0 for heal-all"

@@ -24,7 +24,7 @@ class Named(Struct, frozen=True, tag_field="role", tag="named"):
 
 
 class Leader(Struct, frozen=True, tag_field="role", tag="leader"):
-    """A target: the leader or, if none is known, a random node."""
+    """A fault's target: the leader or, if none is known, a random node."""
 
 
 class Follower(Struct, frozen=True, tag_field="role", tag="follower"):
@@ -83,8 +83,8 @@ def resolve(
 ) -> Resolved:
     """Return the nodes that ``target`` stands for now.
 
-    The result is deterministic given ``rng``. If no node has the role, a random node is chosen
-    instead, and the result's ``note`` says so.
+    The result is deterministic given ``rng``. If the target is a role that no node has, such as
+    leader, a random node is chosen instead, and the result's ``note`` says so.
 
     Args:
         target: The target to resolve.
@@ -162,7 +162,7 @@ def describe_target(target: Target) -> str:
 def _follower(nodes: Sequence[NodeId], leader: NodeId | None, rng: random.Random) -> Resolved:
     followers = [node for node in nodes if node != leader]
     if not followers:
-        return Resolved(tuple(nodes), "leader, because there is no follower to hit")
+        return Resolved(tuple(nodes), "chose the leader, because there is no follower")
     note = _NO_LEADER if leader is None else "follower"
     return Resolved((rng.choice(followers),), note)
 
@@ -173,7 +173,7 @@ def _in_chain(
     leader: NodeId | None,
     sources: Mapping[NodeId, NodeId],
 ) -> tuple[list[NodeId], str]:
-    """Return the nodes that have ``role``, and the role's name for use in notes."""
+    """Return the nodes that have ``role``, and the role's name as the journal shows it."""
     followers = [node for node in nodes if node != leader]
     match role:
         case Puller():

@@ -49,14 +49,14 @@ def parse(text: str) -> dict[str, Any]:
         raise MalformedToml(int(line or text.count("\n") + 1), (), problem) from error
     except ValueError as error:  # Python refuses numbers with thousands of digits.
         raise MalformedToml(
-            _line_with(_DIGITS, text), (), "a number has too many digits; the limit is 64 bits"
+            _line_with(_DIGITS, text), (), "a number has too many digits to fit in 64 bits"
         ) from error
     except RecursionError as error:
         raise MalformedToml(_line_with(_DEEP, text), (), "values are nested too deeply") from error
     for field, number in _numbers(document, ()):
         if not (abs(number) <= NUMBER_MAX if isinstance(number, int) else isfinite(number)):
-            shown = "the number" if isinstance(number, int) else number
-            problem = f"{shown} is not finite or has more than 64 bits"
+            is_integer = isinstance(number, int)
+            problem = "the number exceeds 64 bits" if is_integer else f"{number} is not finite"
             raise MalformedToml(line_of(text, field), field, problem)
     return document
 
@@ -75,7 +75,7 @@ def _line_with(pattern: re.Pattern[str], text: str) -> int:
 
 
 def line_of(text: str, field: Field) -> int:
-    """Return the line number (from 1) of ``field``; if it is not found, that of its table."""
+    """Return the line (from 1) of ``field``, or of the enclosing table if the field is missing."""
     best, found = 1, 0
     for number, place in _places(text):
         if len(place) > found and place == field[: len(place)]:

@@ -40,7 +40,7 @@ def read(text: str, nodes: Sequence[NodeId]) -> Schedule:
         raise MalformedSchedule(str(error)) from error
     unknown = sorted(document.keys() - {"fault", "heal_at"})
     if unknown:
-        raise _wrong(text, (unknown[0],), "unknown field; choose heal_at or [[fault]]")
+        raise _wrong(text, (unknown[0],), "unknown field; expected heal_at or [[fault]]")
     tables = document.get("fault", [])
     if not (isinstance(tables, list) and all(isinstance(table, dict) for table in tables)):
         raise _wrong(text, ("fault",), "begin each fault with a line [[fault]]")

@@ -17,7 +17,7 @@ from grpc_tools import protoc
 PROTOS: Final = Path(__file__).parent
 GENERATED: Final = PROTOS / "generated"
 PACKAGE: Final = "hearsay/protos/generated"
-"""The source folder as protoc sees it; generated modules import each other by this path."""
+"""The folder in which protoc is told the .proto files lie; it becomes the modules' import path."""
 
 
 class GenerationError(Exception):

@@ -1,4 +1,4 @@
-"""The conditions that a fault can impose on a one-way link, and how their effects are drawn.
+"""The conditions that a fault can impose on a one-way link, and their random effects.
 
 A condition is imposed on links and lifted again. Several may be active at the same time, and their
 effects combine. In live runs, proxies apply them to connections, bytes and calls. Simulated runs
@@ -17,7 +17,7 @@ from msgspec import Struct
 from hearsay.system_under_test.names import MS, Nanos
 
 JITTERS_MAX: Final = 100.0
-"""The most that an exponential or Pareto draw adds to a latency, in multiples of the jitter."""
+"""The cap on exponential and Pareto delays: they add at most this many times the jitter."""
 PARETO_SHAPE: Final = 2.0
 STRAGGLE_MAX_NS: Final = Nanos(500 * MS)
 OVERTAKEN_MAX_NS: Final = Nanos(1_000 * MS)
@@ -86,7 +86,7 @@ class SlowClose(Struct, frozen=True, tag_field="condition", tag="slow-close"):
 
 
 class Crowded(Struct, frozen=True, tag_field="condition", tag="crowd"):
-    """A limit on the number of connections from the source to the target.
+    """A limit on the number of connections from a link's source to its target.
 
     Further connections are refused, so the source gets an error. If more exist when the limit is
     imposed, the newest are broken.
@@ -154,7 +154,7 @@ class Meddling(Enum):
 
 
 class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
-    """A fault that hits single calls from the source to the target, each at random.
+    """A condition that hits single RPCs on a link, each at random.
 
     Attributes:
         how: The effect on a call that is hit.
@@ -174,11 +174,11 @@ class Meddled(Struct, frozen=True, tag_field="condition", tag="calls"):
         _probability("probability", self.probability)
         _above_0("latency_ns", self.latency_ns)
         if not 1 <= self.status <= 16:
-            raise ValueError(f"status: {self.status} is not in 1..16")
+            raise ValueError(f"status: {self.status} is not a gRPC error code (1..16)")
 
 
 CallCondition: TypeAlias = Weather | Meddled
-"""The conditions that act on single RPC calls, which a plain TCP proxy cannot tell apart."""
+"""The conditions that act on single RPCs.  They need a proxy that parses the traffic."""
 Condition: TypeAlias = (
     Cut | Refusing | Slow | Throttled | HalfOpen | SlowClose | Crowded | Flapping | CallCondition
 )
@@ -194,7 +194,7 @@ def name_of(condition: Condition) -> str:
 
 
 def describe_condition(condition: Condition) -> str:
-    """Describe the condition for people, for example "60 ± 20 ms (pareto)"."""
+    """Describe the condition for people, for example "slower by 60 ± 20 ms (pareto)"."""
     match condition:
         case Cut():
             return "cut"
@@ -209,7 +209,7 @@ def describe_condition(condition: Condition) -> str:
         case HalfOpen():
             return "connections closed on one side only"
         case SlowClose(latency_ns=latency_ns):
-            return f"closed connections noticed {latency_ns / 1e6:g} ms late"
+            return f"disconnects are noticed {latency_ns / 1e6:g} ms late"
         case Crowded(connections_max=most):
             return f"at most {most} connection{'s' * (most != 1)}"
         case Flapping(period_ns=period_ns, turns=turns):
@@ -295,9 +295,9 @@ UNHARMED: Final = Fate()
 
 
 def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw) -> Fate:
-    """Draw what happens to one call of ``method`` on a link with these conditions.
+    """Decide at random what happens to one call of ``method`` on a link with these conditions.
 
-    The first condition that does anything to the call decides.
+    The conditions are tried in order, and only the first one that hits the call applies.
     """
     for condition in conditions:
         match condition:
@@ -315,7 +315,7 @@ def fate_of_request(conditions: Sequence[CallCondition], method: str, draw: Draw
 
 
 def fate_of_reply(conditions: Sequence[CallCondition], draw: Draw) -> Fate:
-    """Draw what happens to one reply on a link with these conditions."""
+    """Decide at random what happens to one reply on a link with these conditions."""
     for condition in conditions:
         if isinstance(condition, Weather):
             fate = _weathered(condition, draw)

@@ -80,7 +80,7 @@ class Killable(Protocol):
         """Kill the node's process (SIGKILL); return when it is dead."""
 
     async def start(self, *nodes: NodeId) -> None:
-        """Start the nodes that are down, on their existing data; return when they serve."""
+        """Start the nodes that are down, on their existing data; wait until they serve requests."""
 
 
 @runtime_checkable
@@ -162,8 +162,8 @@ class Skewable(Protocol):
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
         """Impose ``condition`` on the node's clock, in addition to any active conditions.
 
-        It stays active at least until the node's process ends. Return what the clock shows now, if
-        the clock can be read back.
+        Unless it is lifted, it lasts at least until the node's process ends. Return what the clock
+        shows now, if the clock can be read back.
         """
 
     async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
@@ -183,7 +183,7 @@ class Fillable(Protocol):
     async def impose_on_disk(self, node: NodeId, condition: Full) -> None:
         """Impose ``condition`` on the node's disk, in addition to any active conditions.
 
-        It stays active when the node is started again.
+        The condition survives a restart of the node.
         """
 
     async def lift_from_disk(self, node: NodeId, condition: Full) -> Evidence:
@@ -199,7 +199,7 @@ class Fillable(Protocol):
 
 @runtime_checkable
 class DiskFaulty(Fillable, Protocol):
-    """A system whose nodes' disks can be not only full, but also slow, failing or lost."""
+    """A system whose nodes' disks can be filled, slowed down, made to fail, or wiped."""
 
     async def impose_on_disk(self, node: NodeId, condition: DiskCondition) -> None: ...
 
@@ -246,7 +246,7 @@ class Moment(Enum):
     ANY = "any"
     PERSIST = "persist"
     PERSISTED = "persisted"
-    """The data are on disk, but the node has not been notified yet."""
+    """Crash after a write has reached the disk, but before the node learns that it has."""
     SEND = "send"
 
 
@@ -256,4 +256,4 @@ class Crashable(Protocol):
         """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time)."""
 
     async def let_live(self, node: NodeId) -> bool:
-        """Cancel ``crash_at``. Return whether the process had already crashed."""
+        """Cancel the crash set up by ``crash_at``. Return whether it had already happened."""

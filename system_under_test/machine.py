@@ -56,7 +56,7 @@ class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):
 
 
 class Full(Struct, frozen=True, tag_field="condition", tag="full"):
-    """A full disk: there is only as much room as the node itself frees."""
+    """A full disk: a node can write only as many bytes as it frees."""
 
 
 class SlowToSync(Struct, frozen=True, tag_field="condition", tag="slow-to-sync"):

@@ -1,4 +1,4 @@
-"""A monotonic clock that can be made wrong, as simulated and live nodes use it.
+"""A monotonic clock that faults can make wrong; both simulated and live nodes use it.
 
 It is pure: callers pass the true time, in nanoseconds, which never goes back.
 """
@@ -18,8 +18,8 @@ class WrongClock:
        fast, or too slow if that is negative.
     2. It can be set forward and back. When it is set back, its reading stands still until it has
        waited out the difference, so the reading never decreases.
-    3. After imposing a ``Strobing``, the caller must call ``flip`` at the end of every period,
-       with that very ``Strobing`` object: equal ones are told apart by identity.
+    3. A ``Strobing`` makes it jump back and forth periodically. The caller must call ``flip`` after
+       every period, with the very object that it imposed, not an equal one.
     """
 
     __slots__ = ("_ahead", "_conditions", "_drift_ppm", "_offset", "_rate_ppm", "_shown", "_since")
@@ -35,7 +35,7 @@ class WrongClock:
         self._shown = Nanos(0)
         self._conditions: list[ClockCondition] = []
         self._ahead: set[int] = set()
-        """The ``id()`` of each ``Strobing`` fault that has the clock set forward at the moment."""
+        """The ``id()`` of each ``Strobing`` whose latest jump of the clock was forward."""
 
     def show(self, true: int) -> Nanos:
         """Return what the clock shows at the true time ``true``."""
@@ -49,9 +49,9 @@ class WrongClock:
         return time
 
     def true_time(self, time: int, true: int) -> int:
-        """Return the true time at which the clock will show the reading ``time``.
+        """Convert ``time``, a deadline on this clock, to true time.
 
-        The argument ``true`` is the current true time. The result is never earlier than that.
+        ``true`` is the current true time, which is returned if the deadline has passed.
         """
         if time <= self._shown:
             return true
@@ -61,7 +61,7 @@ class WrongClock:
         return max(self._since + elapsed, true)
 
     def impose(self, condition: ClockCondition, true: int) -> None:
-        """Impose ``condition`` from the true time ``true`` on, in addition to any active ones."""
+        """Add ``condition`` to the active ones; ``true`` is the current true time."""
         self._rebase(true)
         self._conditions.append(condition)
         match condition:
@@ -95,14 +95,17 @@ class WrongClock:
                 assert_never(held)
 
     def heal(self, true: int) -> None:
-        """Lift all conditions: the clock continues from the time it shows, at its original rate."""
+        """Lift all conditions; ``true`` is the current true time.
+
+        The clock returns to its original rate, but keeps the time that it has gained or lost.
+        """
         self._offset, self._since = self.show(true), true
         self._conditions.clear()
         self._ahead.clear()
         self._set_rate()
 
     def flip(self, strobing: Strobing, true: int) -> bool:
-        """Set the clock forward or back, because a period of ``strobing`` is over.
+        """Make the clock jump by ``strobing.offset_ns``, forward and back in turn.
 
         The argument ``true`` is the current true time. Return whether ``strobing`` is still
         imposed; if so, ``flip`` must be called again after the next period.

@@ -50,7 +50,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out tests with a marker of ``ASKED_FOR``, unless ``-m`` names it, as in ``-m deep``."""
+    """Leave out tests whose marker is in ``ASKED_FOR``, unless ``-m`` names it (``-m deep``)."""
     for item in items:
         if {"histories", "depth"} & set(getattr(item, "fixturenames", ())):
             item.add_marker("hypothesis")
@@ -83,5 +83,5 @@ def histories(request: pytest.FixtureRequest) -> int:
 
 @pytest.fixture
 def depth() -> int:
-    """Return by how much to multiply the number of seeds: 1 to 10, depending on the profile."""
+    """Return by how much to multiply the number of seeds: 1 to 10, by the Hypothesis profile."""
     return min(max(1, settings().max_examples // (2 * EXAMPLES)), 10)

@@ -17,7 +17,7 @@ class GoldenFiles:
 
     Attributes:
         rewrites: If true, store what the test makes instead of comparing it.
-        test: The path of the test; a failure prints it in the command that rewrites the file.
+        test: The path of the test, for the command that a failure suggests to update a stored file.
     """
 
     rewrites: bool

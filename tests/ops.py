@@ -30,7 +30,7 @@ def crashed(calls: Sequence[Call]) -> list[Op]:
 def late_reads(values: list[int | None], since: int) -> list[Op]:
     """Make one read of key "x" for each of ``values``, in sequence from time 10,000 on.
 
-    ``since`` is the index of the first of these operations.
+    ``since`` is the index that the first of these operations gets in the history.
     """
     return [
         op_of(since + n, 10_000, Read("x"), Ok((value,)), (10_000 + 2 * n, 10_001 + 2 * n))

@@ -51,12 +51,12 @@ class Funds(Enum):
     """All accounts start at 0 and may go negative."""
 
     GIVEN = "given"
-    """The first read of all accounts gives the initial balances; no account may go negative."""
+    """Initial balances come from the first read that covers all accounts; none may go negative."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BankOptions:
-    """The number of accounts, and the amounts of money that are moved."""
+    """The options of the bank workload."""
 
     accounts: int = option(8, "number of accounts", least=2)
     amount_max: int = option(10, "largest amount of a transfer; the smallest is 1", least=1)
@@ -65,7 +65,7 @@ class BankOptions:
     )
     funds: Funds = option(
         Funds.BORROWED,
-        "balances at the start: all 0 (accounts may go negative), or as the first read finds them",
+        "initial balances: 0 and may go negative (borrowed), or taken from the first read (given)",
     )
 
 
@@ -85,7 +85,7 @@ class Bank:
         return Phases((*self._opening(), EachWorker(once(_snapshot(self.options)))))
 
     def _opening(self) -> Iterable[Generator]:
-        """Yield transfers of 0, one generator each; they make sure that all accounts exist."""
+        """Yield generators that each transfer the amount 0, so that all accounts exist."""
         first, *others = _accounts(self.options)
         for account in others:
             yield UntilOk(Repeat(once(Transfer(STORE, first, account, 0))))

@@ -34,8 +34,8 @@ class Workload(Protocol):
     def generator(self, rng: random.Random) -> Generator:
         """Return the endless generator of the main phase; all randomness comes from ``rng``.
 
-        Its calls write no value twice to a key, so that a read reveals which write it saw.  If a
-        workload repeats values, its module docstring says so.
+        Most workloads write no value twice to a key, so that a read reveals which write it saw. The
+        others say so in their module docstring.
         """
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:

@@ -1,8 +1,9 @@
 """Messages that must spread to all nodes (Maelstrom's broadcast).
 
-Clients add elements to a set and read it from whichever node they talk to.  That node may be
-behind, so an element may appear late, or be missing again at the next node.  After some calls a new
-set begins.  At the end, once all faults are healed, every client reads every set.
+Each message is an element that a client adds to a set. Clients read the set from any node. That
+node may be behind, so an element may appear late, or show at one node but not yet at another. After
+some calls, clients move on to a new set.  At the end, once all faults are healed, every client
+reads every set.
 
 Finds: elements that are missing for good although they were acknowledged or seen, elements that
 nobody added, and duplicates.
@@ -39,12 +40,12 @@ class BroadcastOptions:
     """The options of broadcast, in which each message is an element that is added to a set."""
 
     reads_percent: int = option(40, "percentage of reads", most=100)
-    calls_per_set: int = option(400, "number of calls before a set is replaced", least=1)
+    calls_per_set: int = option(400, "number of calls on a set before a new set is used", least=1)
 
 
 @dataclass(frozen=True, slots=True)
 class Broadcast:
-    """The broadcast workload.  Sets are named k0, k1 ..."""
+    """The broadcast workload: each message is an element added to one of the sets k0, k1 ..."""
 
     options: BroadcastOptions = BroadcastOptions()
     name: str = "broadcast"

@@ -3,10 +3,10 @@
 The same few values recur all the time.  So a read does not reveal which write it saw, and a
 compare-and-set may succeed by chance.
 
-Finds: what the workload register finds, and bugs that show only when a value recurs: a
+Finds: the same bugs as --workload register, and bugs that show only when a value recurs: a
 compare-and-set that is executed again after somebody restored the value that it expects.
-Misses: some stale reads that the workload register finds, as a stale value may equal the current
-one. Checking is also slower, so keys are replaced sooner.
+Misses: some stale reads that --workload register finds, as a stale value may equal the current one.
+Checking is also slower, so each key gets fewer calls.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class CasRegisterOptions(RegisterOptions):
     writes_percent: int = option(
         30, "percentage of updates that are plain writes; the rest are compare-and-sets", most=100
     )
-    ops_per_key: int = option(60, "number of calls before a key is replaced", least=1)
+    ops_per_key: int = option(60, "number of calls on a key before a new key is used", least=1)
     values: int = option(5, "number of different values that are written", least=1, most=1000)
     value_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of the written values"

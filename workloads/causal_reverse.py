@@ -1,7 +1,7 @@
 """Registers written once each, in order, and read many at a time (Jepsen's causal-reverse).
 
-A read that sees a write must also see every write that was acknowledged before that one was sent.
-This is the order of real time, which serializability alone does not promise.
+A read that sees a write W must also see every write that was acknowledged before W was sent. This
+is the order of real time, which serializability alone does not promise.
 
 Finds: transactions that are serializable but not strictly so: writes that take effect in a
 different order than clients were told, for example because clocks decide the order.

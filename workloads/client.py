@@ -63,7 +63,7 @@ def request_of(call: Call, consistency: Consistency) -> Request:
     """Translate ``call`` into a request to the store; ``consistency`` applies to reads.
 
     Raises:
-        UnsupportedCall: The store has no such command; the workload must make the request itself.
+        UnsupportedCall: There is no standard translation; the workload must supply its own.
     """
     match call:
         case Read(key=key):
@@ -122,10 +122,12 @@ def _micro(step: Micro) -> tuple[core.Get | core.Put | core.Append, ...]:
 def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
     """Return a transaction that writes ``value``, and is refused if ``version`` is outdated.
 
-    ``key`` holds the list [value, version]. Each version also has a guard key. A put appends to its
-    version's guard key and then overwrites that with a number. Appending to a number is refused, so
-    every later put for that version fails. Clients must not name a future version: its guard key is
-    still unused, so the put would wrongly succeed.
+    ``key`` holds the list [value, version]. The store has no conditional transactions, but it
+    refuses to append to a number. So each version has a guard key, "KEY@VERSION". The transaction
+    appends to the guard key, and then sets the guard key to 0. A second put for the same version
+    therefore fails at its append.
+
+    Clients must not name a future version: its guard key is unused, so the put would succeed.
     """
     cell = f"{key}@{version}"
     return core.Txn(
@@ -139,8 +141,8 @@ def _versioned(key: str, value: core.Scalar, version: int) -> core.Txn:
 def outcome_of(call: Call, ending: Ending) -> Outcome:
     """Return the outcome of ``call``, given the answer, refusal or timeout in ``ending``.
 
-    An answer of the wrong shape comes from a broken system.  It shows that the call was executed,
-    but not what the call saw.  So the outcome is indeterminate.
+    An answer of the wrong shape comes from a broken system.  It does not tell what the call did or
+    saw, so the outcome is indeterminate.
     """
     match ending:
         case CallAnswered(reply=Results(position=position, results=results)):
@@ -188,7 +190,8 @@ def _executed(
             return _ok(call, ())  # Raw entries: one command for each step, none with a value.
         case _:
             return Indeterminate(
-                f"malformed answer: {len(results)} unexpected results, refusals: {refused}"
+                f"malformed answer: its {len(results)} results do not fit the call"
+                f" (errors among them: {refused})"
             )
 
 
@@ -198,19 +201,22 @@ def json_of_entry(element: Scalar) -> str:
 
 
 def _log_read(page: LogEntries) -> Outcome:
-    """Return the outcome of a log read: (count of entries lost to compaction, *other elements)."""
+    """Return the outcome of a log read, whose value is the tuple (n, element, element, ...).
+
+    The first n raw entries were dropped by compaction. The elements are the values of the rest.
+    """
     raw = [command for entry in page.entries for command in entry.commands]
     try:
         elements = [_element(json.loads(command.json)) for command in raw]  # type: ignore[union-attr]
     except (AttributeError, ValueError, TypeError, KeyError):
-        return Indeterminate("malformed answer: the log has entries that no client appended")
+        return Indeterminate("malformed answer: a log entry is not in this workload's format")
     return Ok(((page.compacted.commands, *elements),))
 
 
 def _element(entry: dict[str, Any]) -> Any:
     """Return the value that ``json_of_entry`` put into ``entry``, or None if the entry is empty.
 
-    Raises KeyError if the entry has only other fields.
+    Raises KeyError if the entry is not empty but lacks that value.
     """
     return entry[_ELEMENT] if entry else None
 
@@ -234,8 +240,9 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
 def _told(step: Read | Send | Poll, held: core.Value) -> Value:
     """Return the result of one step of a transaction, as the history records it.
 
-    The cluster only reports ``held``, the value of the step's key after the step. A read returns
-    that value, a send the offset of its last element, and a poll offsets and messages in turn.
+    The cluster only reports ``held``, the value of the step's key after the step. A ``Read``
+    returns that value. A ``Send`` returns the offset of the last message in it. A ``Poll`` returns
+    the flat tuple (offset, message, offset, message, ...).
     """
     log = held if isinstance(held, tuple) else ()
     match step:

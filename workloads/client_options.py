@@ -37,8 +37,8 @@ class ClientOptions:
     )
     burst: int = option(
         0,
-        f"average number of calls that begin together; 0 picks 1, but {TXN_BURST} if --system is"
-        " given and the workload is append, wr or mini",
+        f"average number of calls that begin together; 0 means automatic: {TXN_BURST} for append,"
+        " wr and mini with --system, otherwise 1",
         most=1000,
     )
     reconnect_ops: int = option(
@@ -46,7 +46,7 @@ class ClientOptions:
     )
     retries: Retries = option(
         Retries.NONE,
-        "retry policy: retry only refused requests, or all (the cluster drops duplicates)",
+        "requests to retry: only refused ones (none), or also unanswered ones (exactly-once)",
     )
 
     @property

@@ -1,9 +1,9 @@
 """Increments of independent counters, each answered with the new sum, and reads.
 
-Increments add 1 to 5.  As each one returns the sum after it, the answers of a counter form a chain,
-in which a missing or repeated increment shows immediately.
+Each increment adds between 1 and 5.  As each one returns the sum after it, the answers of a counter
+form a chain, in which a missing or repeated increment shows immediately.
 
-Finds: increments that are lost or repeated, and stale reads.  The next answer shows each of them.
+Finds: increments that are lost or repeated, and stale reads.
 Misses: which of several increments was lost.  Increments of unknown outcome may have been executed
 or not, so they can hide some lost or repeated increments.
 """

@@ -5,7 +5,7 @@ clients, calls and answers fit together, before any harder test.  On the built-i
 transaction that writes the value and reads it back.
 
 Finds: answers that are garbled, or that belong to another request.
-Misses: everything about what the system stores; for that, use register.
+Misses: everything about what the system stores; for that, use --workload register.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def _last(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final generator: every worker makes one more echo."""
+    """Return the generator of the final phase: every worker makes one more echo."""
     del calls, keys_max
     return EachWorker(once(Txn("last", (Write("last", 1), Read("last")))))
 

@@ -32,4 +32,4 @@ class UnsupportedCall(WorkloadError):
     """The store under test has no command that implements the given call."""
 
     def __init__(self, call: Call) -> None:
-        super().__init__(f"the store has no command for {describe_call(call)!r}")
+        super().__init__(f"the key-value store has no command for {describe_call(call)!r}")

@@ -1,12 +1,12 @@
 """Identifiers drawn from one counter, which must all differ.
 
 Every call is answered with the counter's new value.  Only one thing is demanded of these answers:
-none is given twice.  They may come in any order, and some may be left out.
+none is given twice.  They may come in any order, and numbers may be skipped.
 
 Finds: requests that were answered and then forgotten, if the next client is given the same
 identifier; and one answer that two clients get.
 Misses: requests that are executed twice, as they only leave a gap; stale reads; and answers in the
-wrong order (see counter for all of these).
+wrong order (--workload counter finds all of these).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdOptions:
-    """The number of identifiers that are drawn at the end, after all faults were healed."""
+    """The options of the workload that requests unique identifiers."""
 
     final_ids: int = option(5, "identifiers that each client draws at the end", least=1)
 

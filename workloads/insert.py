@@ -2,8 +2,9 @@
 
 Each key has two lists, called cells. In one transaction, a client reads both and adds an element to
 one. At most one such transaction on a key may find both cells empty. In Jepsen's test, a client
-inserts only in that case. Here it always does, because Hearsay's own store cannot make a write
-depend on a read; that does no harm.
+inserts only if both are empty. Here a client always inserts, because Hearsay's own store cannot
+make a write depend on a read. The rule is the same: every transaction but the first must see an
+element.
 
 Finds: two transactions that each missed what the other inserted, into the other cell (write skew)
 or into the same one (lost update), and whatever else is not serializable, such as reads of refused
@@ -36,7 +37,7 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
 
 
 def _look_again(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker reads the lists KEY.a and KEY.b of each recent key."""
+    """Return the final reads: every worker reads both lists of each recent key (k0.a and k0.b)."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     return EachWorker(Sequence(tuple(Txn(key, _look(key)) for key in tuple(recent)[:keys_max])))
 

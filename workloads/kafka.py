@@ -7,9 +7,9 @@ Finds: acknowledged messages that are never polled although later ones are (lost
 two offsets (duplicate), offsets with two messages (inconsistent-offsets), consumers that skip
 messages (poll-skip) or get them again (nonmonotonic-poll), producers whose messages change places
 (nonmonotonic-send), and refused messages that are polled (G1a).
-Misses: messages lost from the end of a log, which look like late ones and are only counted.  In
-files of other tools it also misses cycles of writes across logs (G0), which Kafka allows;
---workload log finds those.
+Misses: messages lost from the end of a log, which cannot be told from late ones; the verdict only
+notes their number.  In histories from other tools, the check also ignores cycles of writes across
+logs (G0), which Kafka allows; --workload log finds those.
 """
 
 from __future__ import annotations

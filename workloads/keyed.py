@@ -53,9 +53,9 @@ class KeyDistribution(Enum):
 
     UNIFORM = "uniform"
     ZIPF = "zipf"
-    """The n-th key is called 1/n times as often as the first."""
+    """The n-th key gets 1/n times as many calls as the first."""
     HOT = "hot"
-    """Four of five calls go to the first key."""
+    """The first of the keys in use gets 80% of the calls."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +63,7 @@ class KeyOptions:
     """The options that spread calls over keys."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
-    ops_per_key: int = option(200, "number of calls before a key is replaced", least=1)
+    ops_per_key: int = option(200, "number of calls on a key before a new key is used", least=1)
     concurrency_per_key_max: int = option(6, "limit on calls in flight on one key", least=1)
     key_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of calls over the keys in use"
@@ -106,8 +106,8 @@ class Key:
     """The generator's state for one key that is currently in use.
 
     ``calls`` is the number of calls made on it so far; ``in_flight`` of them have not completed.
-    ``observed`` is the latest value that somebody saw there.  If the object has versions, it is the
-    latest known version; for a log, it is the latest known offset.
+    ``observed`` is the latest value that a client saw there, or the latest version of a versioned
+    register, or the latest offset of a log.
     """
 
     name: str
@@ -168,7 +168,7 @@ class KeyedCalls:
 
 
 def keyed_calls(options: KeyOptions, make: MakeCall, draws: Draws) -> KeyedCalls:
-    """Return a generator that begins with fresh keys k0, k1 ..."""
+    """Return an endless generator of the calls that ``make`` builds, on keys k0, k1 ..."""
     keys = tuple(map(_fresh, range(options.keys_active)))
     return KeyedCalls(options, make, keys, options.keys_active, draws)
 
@@ -201,7 +201,7 @@ def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
     """Return a read of each of the last ``keys_max`` keys in ``calls``, latest first.
 
     A transaction's key may stand for a group, such as k0 for k0.0 and k0.1. The read is then a
-    transaction that reads every member of the group that ``calls`` touched.
+    transaction that reads every member of the group used in ``calls``.
     """
     used: dict[str, set[str]] = {}
     for call in reversed(tuple(calls)):
@@ -215,7 +215,7 @@ def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
 
 _LOW: Final = 2**32 - 1
 _WEIGHT: Final = 2**20
-"""The Zipf weight of the first key. Integer weights give the same draws on every machine."""
+"""The Zipf weight of the busiest key. Integer weights give the same draws on every machine."""
 
 Chosen = TypeVar("Chosen", bound=KeyOptions)
 
@@ -231,9 +231,9 @@ class KeyedWorkload(Generic[Chosen]):
         eventual: The checkers that replace ``judges`` if the objects are only eventually
             consistent.
         around: Wraps the main generator, for example to add a release after each lock acquisition.
-        last: Builds the generator of final reads from the latest calls and ``final_keys_max``.
+        last: Builds the generator of final reads from (latest calls, most keys to read).
         reads: The consistency that reads ask for.
-        observed_min: The run is inconclusive if fewer answers than this reveal any state.
+        observed_min: The run is inconclusive if it has fewer observations than this.
         acknowledged_min: The run is inconclusive if fewer operations than this are answered.
     """
 
@@ -281,7 +281,8 @@ def reads_and(
 ) -> Callable[[MixOptions, Key, ProcessId, int], Call]:
     """Return a function for ``KeyedWorkload.call`` that mixes reads with one kind of update.
 
-    ``reads_percent`` of its calls are reads. ``change(key, random_number)`` makes the others.
+    ``MixOptions.reads_percent`` sets the share of reads. ``change(key, random_number)`` makes the
+    other calls.
     """
 
     def call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Call:
@@ -296,7 +297,7 @@ def _fresh(number: int) -> Key:
 
 
 def _observed(completion: Completion, key: Key) -> Scalar:
-    """Return the latest known value, version or offset of ``key`` after ``completion``."""
+    """Return the new ``Key.observed`` of ``key``, given what ``completion`` has revealed."""
     outcome = completion.outcome
     if not isinstance(outcome, Ok):
         return key.observed

@@ -2,16 +2,17 @@
 
 A process acquires a lock, and releases it with its next call.  Its token is the log index of its
 request, and must grow from one holder to the next (Kleppmann 2016).  If either call has an unknown
-outcome, the process that replaces the caller releases the lock for it.  The option hold-ms makes a
-process idle while it holds a lock; a system whose locks expire must not take it away meanwhile.
-Calls on a lock reveal little while it is held, and nothing after a release of unknown outcome.  So
-the workload uses many locks, each for a short time.
+outcome, the client's next process sends a release.  The option hold-ms makes a process wait before
+it releases; the lock must not expire meanwhile.
+
+The workload uses many locks, each for a short time, because a lock can stop being a useful test:
+while it is held, other clients are just refused, and after a release of unknown outcome it may be
+either held or free.
 
 Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
-a token that does not grow: the effects of a compare-and-set that must not succeed.
+a token that does not grow.  These happen if a compare-and-set wrongly succeeds.
 Misses: stale reads, because nothing is read; and updates that are lost when two clients work under
-one lock.  To find such lost updates, run another workload on the system etcd_lock, which makes each
-call under a lock.
+one lock (--system etcd_lock shows those).
 """
 
 from __future__ import annotations
@@ -110,7 +111,7 @@ def _call(options: LockOptions, key: Key, process: ProcessId, number: int) -> Ca
 
 
 def _one_more(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of the final phase: one call, on a new lock that nobody can hold."""
+    """Return the generator of the final phase: one acquisition of a lock that was never used."""
     del calls, keys_max
     return Sequence((Acquire("final", "final"),))
 

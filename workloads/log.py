@@ -2,9 +2,9 @@
 
 The store does not interpret these entries. A read shows what one node has applied: it may be
 behind, but must be a prefix of the one log. The entries of a batch must be adjacent. Each entry
-holds a unique number, except that a few batches are just one empty entry, {}. At the end one more
-batch is acknowledged before the log is read, so an entry that is missing before that batch is lost,
-not just late.
+holds a unique number, except that a few batches are just one empty entry, {}. The run ends with one
+more batch and then the final reads. If a read shows that batch but lacks an earlier acknowledged
+entry, the entry is lost, not just late.
 
 Finds: acknowledged entries that are lost, duplicated entries, torn batches, an order that
 contradicts real time, and nodes whose logs differ.
@@ -73,7 +73,7 @@ class LogOptions:
 
 @dataclass(frozen=True, slots=True)
 class LogWorkload:
-    """The workload that appends raw entries to the Raft log; they hold 1, 2, 3 ... as sent."""
+    """The workload that appends raw entries to the Raft log, numbered 1, 2, 3 ... in call order."""
 
     options: LogOptions = LogOptions()
     name: str = "log"
@@ -109,7 +109,7 @@ class LogWorkload:
 
 @dataclass(frozen=True, slots=True)
 class LogCalls:
-    """Generates an endless mix of appends and log reads; ``sent`` is the last number appended."""
+    """Generates endless log reads and appends of numbered entries; ``sent`` is the last number."""
 
     options: LogOptions
     draws: Draws

@@ -4,10 +4,10 @@ Clients write two registers of a group at about the same time, and then take sna
 that read all its registers. Given any two snapshots, one must contain every write that the other
 contains. If not, two observers saw the same two writes in opposite orders (Sovran et al. 2011).
 
-Finds: what parallel snapshot isolation allows and snapshot isolation does not: state that forks and
-is joined again, for example while two leaders serve at a time.
-Misses: whatever happens to a register after its only write, and every anomaly that a single
-snapshot shows (see the workloads bank and append).
+Finds: state that forks and is joined again, for example while two leaders serve at a time. Parallel
+snapshot isolation allows that, but snapshot isolation does not.
+Misses: whatever happens to a register after its only write, and anomalies within a single read of a
+group (see the workloads bank and append).
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ class LongForkOptions(KeyOptions):
     """The options of long-fork; each key is a group of registers."""
 
     keys_active: int = option(3, "number of register groups in use at one time", least=1)
-    ops_per_key: int = option(30, "number of calls before a register group is replaced", least=1)
+    ops_per_key: int = option(30, "number of calls before a new register group is used", least=1)
     registers: int = option(10, "number of registers in a group", least=2)
 
 
 def group_call(options: LongForkOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return the next call on the group of registers that ``key`` stands for.
+    """Return the next call on the group of registers whose names begin with ``key.name``.
 
     The calls form a cycle: two writes, each to a new register, then four reads of the whole group.
     Once every register has been written, all calls are reads.
@@ -60,7 +60,7 @@ def _snapshot(group: str, registers: int) -> Txn:
 
 
 def read_groups(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker reads the most recently read register groups again."""
+    """Return the final reads: every worker repeats the latest reads of whole register groups."""
     whole = [c for c in calls if isinstance(c, Txn) and len(c.micro) > 1]
     latest = {call.key: call for call in reversed(whole)}
     return EachWorker(Sequence(tuple(latest.values())[:keys_max]))

@@ -42,7 +42,7 @@ class MiniOptions:
     """The options of mini-transactions."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=2, most=1000)
-    writes_per_key: int = option(40, "number of writes before a key is replaced", least=1)
+    writes_per_key: int = option(40, "number of writes to a key before a new key is used", least=1)
     writes_percent: int = option(
         50, "chance in percent that a key is written after it is read", most=100
     )

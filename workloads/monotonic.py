@@ -4,8 +4,8 @@ Reads outnumber increments.  Both return the value of the counter, and only one 
 if one answer follows another, in real time or within one process, it must not be smaller.  This is
 the least that clients may expect, even of reads by lease.
 
-Finds: stale reads and state that goes back: a node that serves what it had applied some time ago,
-or that lost what it had answered.
+Finds: stale reads, and counters that go back because a node lost increments that clients had
+already seen.
 Misses: increments that are lost before anybody read them, or executed twice (see the workload
 counter).
 """

@@ -28,7 +28,7 @@ from hearsay.workloads.options import option
 class MultiRegisterOptions(KeyOptions):
     """The options of multi-register; each key is a group of registers."""
 
-    ops_per_key: int = option(60, "number of calls before a register group is replaced", least=1)
+    ops_per_key: int = option(60, "number of calls before a new register group is used", least=1)
     concurrency_per_key_max: int = option(
         4, "limit on calls in flight on one register group", least=1
     )
@@ -37,7 +37,7 @@ class MultiRegisterOptions(KeyOptions):
 
 
 def _call(options: MultiRegisterOptions, key: Key, process: ProcessId, number: int) -> Call:
-    """Return a transaction on a group of registers: it reads all, or reads and writes some."""
+    """Return a transaction that reads a whole group of registers, or reads and writes some."""
     del process
     names = [_register(key.name, at) for at in range(options.registers)]
     kind, rest = number % 100, number // 100

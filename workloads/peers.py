@@ -1,8 +1,8 @@
 """Map the test names of other tools, such as Jepsen and Maelstrom, to our workloads and options.
 
-A history from another tool is judged as that tool would judge it, and one from Hearsay by the
-options of its run. In both cases, workload options and ``--initial`` given to ``hearsay check``
-take precedence.
+A history from another tool is judged as that tool would judge it. A history from Hearsay is judged
+by the options of its run. In both cases, workload options and ``--initial`` given to ``hearsay
+check`` take precedence.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class PeerTest:
 
     Attributes:
         workload: The name of our workload that is the same test.
-        settings: Options that make our workload match the calls and demands of the other test.
+        settings: Options that make our workload make the same calls and checks as the other test.
         initial: The initial value of every object in that test; ``None`` if they start empty.
     """
 
@@ -61,10 +61,10 @@ PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
         "txn-rw-register": PeerTest("wr"),
     }
 )
-"""The tests of other tools, by their names there.
+"""Maps the name of another tool's test to our equivalent workload and its options.
 
-Some names, such as "set", are also names of our workloads. The settings given here then apply only
-to histories that another tool wrote.
+A name such as "set" is also the name of one of our workloads. Such an entry applies only to
+histories that another tool wrote.
 """
 
 

@@ -37,7 +37,7 @@ from hearsay.workloads.options import option
 class QueueOptions(KeyOptions):
     """The options of queues.  All calls that are not dequeues are enqueues."""
 
-    ops_per_key: int = option(100, "number of calls before a key is replaced", least=1)
+    ops_per_key: int = option(100, "number of calls on a key before a new key is used", least=1)
     dequeues_percent: int = option(40, "percentage of dequeues", most=100)
 
 
@@ -69,7 +69,7 @@ def queue_call(options: QueueOptions, key: Key, process: ProcessId, number: int)
 
 
 def drained(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final generator, which empties the last ``keys_max`` queues used."""
+    """Return the generator of the final phase, which empties the last ``keys_max`` queues used."""
     recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
     return Drain(tuple(recent)[:keys_max])
 

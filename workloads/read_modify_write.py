@@ -7,7 +7,7 @@ control.
 
 Finds: lost updates, and swaps that succeed twice or against a value that was gone.  Given
 ``retries=exactly-once``, it also finds swaps that are executed twice or get another swap's answer.
-Misses: anomalies that only blind writes show, as there are none, or that need several keys.
+Misses: anomalies that need several keys, or blind writes (every write here follows a read).
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from hearsay.workloads.options import option
 class LoopOptions(KeyOptions):
     """The options of read-modify-write.
 
-    The limits per key count only the reads, not the compare-and-sets that follow each read.
+    ``ops_per_key`` and ``concurrency_per_key_max`` apply only to reads, not to compare-and-sets.
     """
 
     keys_active: int = option(2, "number of registers in use at one time", least=1)
     ops_per_key: int = option(
-        60, "number of read-modify-write rounds before a register is replaced", least=1
+        60, "number of read-modify-write rounds before a new register is used", least=1
     )
 
 
@@ -42,8 +42,10 @@ class LoopOptions(KeyOptions):
 class Loops:
     """Generates read-modify-write loops: a read, then compare-and-sets until one succeeds.
 
-    ``begin`` generates the reads. ``seen`` has a (process, key, value seen) triple for each loop
-    whose next call is a compare-and-set. ``swaps`` counts those made so far; the n-th writes n.
+    Attributes:
+        begin: The generator of the reads.
+        seen: A (process, key, value seen) for each loop whose next call is a compare-and-set.
+        swaps: The number of compare-and-sets so far. The n-th one writes the value n.
     """
 
     begin: Generator
@@ -68,7 +70,7 @@ class Loops:
         seen = self.seen
         if isinstance(outcome, Ok) and not _is_done(call, outcome.values[0]):
             held = outcome.values[0]
-            assert not isinstance(held, tuple), "registers hold single values"
+            assert not isinstance(held, tuple), "a register returned a list, not a single value"
             seen = (*seen, (completion.process, call.key, held))
         return Loops(begin, seen, self.swaps)
 

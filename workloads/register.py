@@ -1,9 +1,9 @@
 """Independent registers: reads, writes and compare-and-sets of values that never recur.
 
-Every value is written only once to its key.  Most compare-and-sets expect the value that the key
-was last seen to hold.  The remaining third expect the key to be empty, so they must fail after its
-first write, however fast the system is.  A compare-and-set that fails returns the value that it
-found, so it reveals as much as a read.
+Every value is written only once to its key.  Two thirds of the compare-and-sets expect the value
+that the key was last seen to hold.  The rest expect the key to be empty, so that some fail even if
+calls never overlap.  A compare-and-set that fails returns the value that it found, so it reveals as
+much as a read.
 
 Finds: stale and dirty reads, lost and repeated writes, compare-and-sets that succeed twice, and
 answers that belong to another call.

@@ -1,4 +1,4 @@
-"""Registers that each worker writes one after the other, read in the opposite order.
+"""Each worker writes registers one after the other; readers read them in the opposite order.
 
 Each worker takes a fresh group of registers and writes them in order, waiting for each write to be
 acknowledged. Other workers read the group in reverse order. Once a reader finds a register written,
@@ -62,9 +62,9 @@ class Trail:
 
 @dataclass(frozen=True, slots=True)
 class Trails:
-    """Generates endless calls: each worker fills a group of registers, or reads a recent group.
+    """Generates endless calls: workers write groups of registers in order, and read recent groups.
 
-    ``trails`` pairs each worker with its progress in the group that it is filling. ``groups``
+    ``trails`` pairs each worker with its progress in the group that it is writing. ``groups``
     counts the groups begun so far.
     """
 

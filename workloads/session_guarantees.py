@@ -7,8 +7,8 @@ session comes after all elements that it had appended or seen before.
 Finds: which guarantee is broken when a client moves to a node that is behind
 (``clients=roaming`` and ``--reads local`` break the first two without any bug), or when a cluster
 loses or repeats what it had acknowledged.
-Misses: what a process cannot know, such as writes of others that it never saw (see the workload
-list), and guarantees between keys (see the workload causal).
+Misses: what a process cannot know, such as writes of others that it never saw (use --workload
+list), and guarantees between keys (use --workload causal).
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Additions to independent sets, and reads of whole sets.
 
 Every element is added only once to its set, and a read returns the whole set, so it names every
-addition that it saw.  The sets are checked for linearizability; set-full demands less of the same
-calls and reports more about each element.
+addition that it saw.  The sets are checked for linearizability.  The workload set-full makes the
+same calls, but has a weaker check that reports on each element.
 
 Finds: elements that are lost or come back, and stale or dirty reads.  One read checks many writes,
 while a read of a register checks only one.

@@ -6,8 +6,8 @@ it.
 
 Finds: elements that are lost for good, stale reads (an element is missing and comes back), and
 elements that nobody added or that are there twice.  Elements that were never read are counted.
-Misses: everything that depends on the order of two additions.  Each element is checked by itself,
-which needs no search, whatever the concurrency.
+Misses: everything that depends on the order of two additions, because each element is checked by
+itself.  In return the check needs no search, whatever the concurrency.
 """
 
 from __future__ import annotations

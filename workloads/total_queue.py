@@ -37,7 +37,7 @@ class TotalQueueOptions(QueueOptions):
     """The options of total-queue; one queue serves for the whole run and is drained at its end."""
 
     keys_active: int = option(1, "number of queues in use at one time", least=1, most=10)
-    ops_per_key: int = option(1_000_000, "number of calls before a queue is replaced", least=1)
+    ops_per_key: int = option(1_000_000, "number of calls before a new queue is used", least=1)
     concurrency_per_key_max: int = option(1000, "limit on calls in flight on one queue", least=1)
     dequeues_percent: int = option(50, "percentage of dequeues", most=100)
     duplicates: Duplicates = option(

@@ -37,7 +37,7 @@ from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import option
 
 STORE = ""
-"""The name of the one store that all transactions use."""
+"""The ``key`` of every ``Txn`` call: all act on one object, the whole key-value store."""
 
 SPOILT: Final = "spoilt"
 """A special key: appending to it makes the store refuse the whole transaction."""
@@ -59,17 +59,17 @@ MakeWrite: TypeAlias = Callable[[str, int], Micro]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TxnOptions:
-    """The options of transactions."""
+    """The options of the workloads that make transactions."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
-    writes_per_key: int = option(40, "number of writes before a key is replaced", least=1)
+    writes_per_key: int = option(40, "number of writes to a key before a new key is used", least=1)
     key_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of reads and writes over the keys in use"
     )
     micro_max: int = option(
         4, "largest number of steps in a transaction; sizes are drawn uniformly", least=1
     )
-    reads_percent: int = option(50, "percentage of reads among the steps", most=100)
+    reads_percent: int = option(50, "percentage of transaction steps that are reads", most=100)
     refused_percent: int = option(
         0,
         "percentage of transactions that are made to abort (only in the workload append)",
@@ -77,7 +77,8 @@ class TxnOptions:
     )
     final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
     history: Extent = option(
-        Extent.WHOLE, "completeness of the history: partial accepts reads of unrecorded writes"
+        Extent.WHOLE,
+        "writes in the history: all (whole), or some, so that reads may see others (partial)",
     )
 
 
@@ -124,7 +125,7 @@ class TxnWorkload:
 
 @dataclass(frozen=True, slots=True)
 class TxnCalls:
-    """Generates transactions without end; ``keys`` has each key in use and its number of writes."""
+    """Generates endless transactions; ``keys`` holds (key, writes so far) for each key in use."""
 
     options: TxnOptions
     write: MakeWrite
@@ -160,13 +161,13 @@ class TxnCalls:
 
 
 def txn_calls(options: TxnOptions, write: MakeWrite, draws: Draws) -> TxnCalls:
-    """Return a generator that begins with fresh keys k0, k1 ..."""
+    """Return an endless generator of transactions on the keys k0, k1 ..."""
     keys = tuple(map(_fresh, range(options.keys_active)))
     return TxnCalls(options, write, keys, options.keys_active, draws)
 
 
 def read_written(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker reads the keys that were written most recently."""
+    """Return the final reads: every worker reads the last ``keys_max`` keys that were written."""
     written = dict.fromkeys(
         step.key
         for call in reversed(tuple(calls))

@@ -5,8 +5,8 @@ one.  A read returns the value and its version.  So if several puts name the sam
 may succeed.
 
 Finds: puts that are lost, two successful puts for one version, and stale reads.
-Misses: anomalies between several keys.  Lost answers can also hide errors, because nobody knows
-whether such a put succeeded.
+Misses: anomalies between several keys.  A put whose answer is lost can also hide errors, because
+nobody knows whether it succeeded.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions, reads_and
 
 
 def _put(key: Key, number: int) -> Call:
-    """Return a put for the latest known version, or, one time in eight, for the version before."""
+    """Return a put that expects the latest known version, or, one time in eight, the one before."""
     known = key.observed if isinstance(key.observed, int) else 0
     late = number // 100 % 8 == 0
     return Put(key.name, key.unique, max(known - late, 0))

@@ -1,15 +1,17 @@
-"""Watches: clients write events to a few logs, which others watch from a given revision (etcd).
+"""Some clients write events to a few logs, and others follow those logs (etcd's watches).
 
 Each write is a transaction of one event or several, and its answer gives their revisions.  A watch
-returns the events that it has seen, and the next call continues after them.  Some watches instead
-restart from the newest known write.  A log may be a group of keys that one watch covers, or
-anything else that keeps events in an order.  Writes and watches are both a ``Txn``: a write has a
-``Send`` for each event, and a watch has one ``Poll``.  Both use revisions as offsets.
+is a call that returns the events from a given revision on.  The next watch usually continues after
+them.  Some watches instead restart from the newest known write.  A log may be a group of keys that
+one watch covers, or anything else that keeps events in an order.  Writes and watches are both a
+``Txn``: a write has a ``Send`` for each event, and a watch has one ``Poll``.  Both use revisions as
+offsets.
 
 Finds: events that a watch passes over (missed-event), shows twice (duplicate-event), in the wrong
 order (misordered-events) or before they are written (future-event), events that nobody wrote
 (unwritten-event), and transactions of which a watch shows only part (torn-transaction).
-Misses: watches that fall silent, which look like late ones; what they miss is only counted.
+Misses: watches that stop delivering events, because they cannot be told from slow ones.  The
+verdict only notes how many events no watch saw.
 """
 
 from __future__ import annotations
@@ -29,14 +31,14 @@ from hearsay.workloads.options import option
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchOptions(MixOptions):
-    """The options of the watch workload: how events are written and how logs are watched."""
+    """The options of the watch workload."""
 
     events_max: int = option(
         2, "largest number of events that one transaction writes", least=1, most=9
     )
     anew_percent: int = option(
         20,
-        "percentage of watches that restart from the newest write instead of continuing",
+        "percentage of watches that start at the newest write, not after the last event seen",
         most=100,
     )
 

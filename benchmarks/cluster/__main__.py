@@ -152,7 +152,10 @@ def _cell(system: str, outstanding: int, rounds: Sequence[Round]) -> Cell:
 
 
 def _where(ours: HearsayCluster, outstanding: int, spent: dict[str, int]) -> WhereTimeGoes:
-    """Return where the time went in the writes just measured: latency by stage, CPU per write."""
+    """Break down the cost of the cluster's latest writes: latency by stage, and CPU per write.
+
+    ``spent`` has the CPU nanoseconds that each process used for those writes.
+    """
     traces = {node: home / "trace.jsonl" for node, home in ours.directories.items()}
     leader = traces.pop(ours.leader)
     return WhereTimeGoes(

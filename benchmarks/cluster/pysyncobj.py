@@ -1,4 +1,4 @@
-"""A PySyncObj cluster to measure: three processes with a journal file each.
+"""A PySyncObj cluster to measure: three processes, each with its Raft log in a file.
 
 Writes are made inside the leader's process.
 """

@@ -1,8 +1,8 @@
 """Run one PySyncObj node, which also generates the load if it leads.
 
 PySyncObj's users call a replicated method inside a node's own process, so the benchmark does the
-same. There is no link to a client, which favors PySyncObj. Each line on stdin is a request in JSON,
-each line on stdout its reply. The process ends when stdin does.
+same. This favors PySyncObj, as it saves the round trip to a client. Each line on stdin is a request
+in JSON, each line on stdout its reply. The process ends when stdin does.
 """
 
 from __future__ import annotations

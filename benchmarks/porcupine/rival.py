@@ -145,7 +145,7 @@ def _lines(history: History) -> Iterator[str]:
 
 
 def _asked(call: Call) -> tuple[str, str, str]:
-    """Return three words for ``main.go``: function, expected value and argument ("-" if none)."""
+    """Encode ``call`` for ``main.go``: (function, value a cas expects, argument); "-" if none."""
     match call:
         case CompareAndSet(expected=expected, replacement=value):
             return function_of(call), _word(expected), _word(value)

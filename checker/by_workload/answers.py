@@ -30,18 +30,19 @@ class Tally:
     def compare(self, count: int) -> None:
         """Record that the checker compared ``count`` answers with each other.
 
-        A single answer proves nothing, so it counts as left out instead of used.
+        They are added to ``self.used``. A lone answer proves nothing, and goes to
+        ``self.left_out``.
         """
         if count == 1:
-            self.left_out["answers with nothing to compare against"] += 1
+            self.left_out["answers with no other answer to compare with"] += 1
         else:
             self.used += count
 
     def observed(self, history: History) -> Observations:
-        """Return the counts as ``Observations``.
+        """Return how many observations the checker used and skipped, for its verdict.
 
-        If the checker neither used nor left out anything, ``left_out`` instead counts the calls in
-        ``history`` by outcome ("3 failed calls"), to show why there was nothing to check.
+        If both numbers are zero, the result lists the calls in ``history`` by outcome ("3 failed
+        calls"), to show why there was nothing to check.
         """
         left_out = tuple((reason, count) for reason, count in self.left_out.items() if count)
         if not self.used and not left_out:

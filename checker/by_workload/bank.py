@@ -25,7 +25,9 @@ _SOURCE = "Jepsen, bank"
 
 @dataclass(frozen=True, slots=True)
 class BankChecker:
-    """Check that every snapshot has one balance for each account, the same total, and no debts.
+    """Check that all snapshots (transactions that read the accounts) show consistent balances.
+
+    Each must show one balance for each account, the same total, and no debts.
 
     A key is an account if any snapshot reads it or any acknowledged transfer involves it. A
     snapshot that does not read all accounts is left out, as its sum says nothing.
@@ -120,7 +122,7 @@ def _number(amount: Fraction | int) -> str:
 
 
 def _lines(read: Mapping[str, Value], before: Mapping[str, Value] | None = None) -> Iterator[str]:
-    """Yield lines that show the balances in ``read``, and any changes from an earlier snapshot."""
+    """Yield lines that show the balances in ``read``, and how they differ from ``before``."""
     yield "snapshot: " + _in_words(read)
     if before is not None:
         yield "last correct snapshot: " + _in_words(before)

@@ -2,9 +2,9 @@
 
 The causal order is the transitive closure of the order of each process and of the write-read
 dependencies. If every value is written only once to its key, a history is causally consistent
-exactly if this order has no cycle, every value read was written, and no read is stale. A read is
-stale if a write W to its key causally precedes it, yet it returns no value, or the value of a write
-that causally precedes W.
+exactly if this order has no cycle, every value read was written, and no read is stale. Suppose that
+a write W causally precedes a read of the same key. The read is stale if it returns no value, or the
+value of a write that causally precedes W.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ class _Order:
         """Return the causal past of each operation, and the operations for which it is unknown.
 
         ``past[i, p]`` is how many operations of process ``p`` causally precede operation ``i``,
-        counting ``i`` itself.  The past is unknown for operations on or after a cycle.
+        counting ``i`` itself.  The past is unknown for operations on or after a causal cycle.
         """
         count = len(self.ops)
         past = np.zeros((count, len(self.processes)), dtype=np.int64)

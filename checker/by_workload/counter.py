@@ -49,7 +49,7 @@ class CounterChecker:
         if undecided is not None and not found:
             return Inconclusive(
                 Cause.MEMORY_LIMIT,
-                "too many possible sums to decide whether this answer is one of them: "
+                "cannot check this answer, as the counter has too many possible sums: "
                 f"{describe_op(undecided)}",
             )
         return concluded(found, tally.observed(history))
@@ -58,7 +58,8 @@ class CounterChecker:
 def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
     """Return the answers of one counter that are to be checked.
 
-    In a Hearsay run, that is only the last final read. In an imported history, it is every answer.
+    In a Hearsay run, that is only the last final read, as earlier reads may be stale. In an
+    imported history, it is every answer.
     """
     answers = list(_answers(part))
     tally.left_out["reads of several counters at once"] += sum(
@@ -86,7 +87,7 @@ class _Answer:
     open: list[int] = field(default_factory=list)
 
     def is_possible(self, initial: int, sums_max: int) -> bool | None:
-        """Return whether the increments can add up to ``self.value``; ``None`` if too hard."""
+        """Return whether the increments can add up to ``self.value``; None if too costly."""
         if type(self.value) is not int:
             return False
         # Start with all negative changes included: leaving one out then adds its absolute value,
@@ -133,9 +134,10 @@ def _binary_parts(count: int) -> Iterator[int]:
 
 
 def _answers(part: History) -> Iterator[_Answer]:
-    """Yield an ``_Answer`` for each counter value that a read or an increment returned.
+    """Yield each value that a read or an increment returned, with the changes it may include.
 
-    A value need not include an increment that ended at the very moment at which the call began.
+    If an increment ends at the very moment at which another call begins, the two count as
+    concurrent.
     """
     moments: list[tuple[int, int, Op]] = []
     for op in part.ops:

@@ -15,7 +15,7 @@ from hearsay.histories.values import same
 
 @dataclass(frozen=True, slots=True)
 class EchoChecker:
-    """Check that each transaction that writes a value and then reads gets that value back."""
+    """Check that in each write-then-read transaction, the read returns the value just written."""
 
     name: str = "echo"
 

@@ -1,4 +1,4 @@
-"""Check that only one of several inserts that require an empty key succeeds (Adya's G2).
+"""Check that of several insert-if-absent transactions on a key, only one succeeds (Adya's G2).
 
 Jepsen's test of this anomaly judges the inserts only. This checker also checks that all
 transactions are serializable, including those that only read. Each key of the test is stored as

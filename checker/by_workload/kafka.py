@@ -80,7 +80,7 @@ class KafkaChecker:
             not message.polled and message.acknowledged is not None for message in messages
         )
         observed = Observations(used=polled, what="polled messages")
-        return concluded(found, observed, f"{unseen:,} were sent but not polled")
+        return concluded(found, observed, f"{unseen:,} sent but never polled")
 
 
 def _take(op: Op, logs: dict[str, _Log]) -> None:
@@ -219,7 +219,7 @@ class _Log:
                 yield self._anomaly("duplicate", message.places.values(), text)
 
     def _origins(self) -> Iterator[Anomaly]:
-        """Report polled messages that were refused, never sent, or sent only after the poll."""
+        """Report polled messages whose send failed, never happened, or began after the poll."""
         for message in self.messages.values():
             if message.polled is None:
                 continue
@@ -253,13 +253,13 @@ class _Log:
                     text = (
                         f"{_message(message)} was acknowledged at offset {offset} of "
                         f"{self._name}, but never polled, although {_message(latest)} at "
-                        f"offset {bound} was"
+                        f"offset {bound} was polled"
                     )
                     ops = [sender, *filter(None, [latest.polled])]
                     yield self._anomaly("lost-write", ops, text)
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
-        """Report sends in ``act`` whose offset is not above the same process's previous one.
+        """Report each send of a transaction whose offset is not above its process's last send.
 
         ``last`` has the offset and operation of each process's previous send, and is updated.
         """
@@ -274,7 +274,7 @@ class _Log:
                 kind = "int-nonmonotonic-send" if before[1] is act.op else "nonmonotonic-send"
                 text = (
                     f"process {process} sent {self._value(name)} to offset {offset} of "
-                    f"{self._name}, after it had sent another message to offset {before[0]}"
+                    f"{self._name}, although its previous message already had offset {before[0]}"
                 )
                 yield self._anomaly(kind, (before[1], act.op), text)
             last[process] = offset, act.op
@@ -293,15 +293,15 @@ class _Log:
                 expected = None
                 continue
             if expected is not None:
-                whose = f"process {process} had reached offset {expected} of {self._name}"
+                whose = f"process {process} was due to poll offset {expected} of {self._name}"
                 passed = known[bisect_left(known, expected) : bisect_left(known, offset)]
                 if offset < expected:
-                    text = f"{whose}, but then went back and polled offset {offset}"
+                    text = f"{whose}, but went back and polled offset {offset}"
                     yield self._anomaly(f"{prefix}nonmonotonic-poll", ops, text)
                 elif passed:
                     skipped = [op for place in passed[:3] for op in self.at[place].values()]
                     missed = ", ".join(self._value(next(iter(self.at[p]))) for p in passed[:3])
-                    text = f"{whose}, but then jumped to offset {offset} and skipped {missed}"
+                    text = f"{whose}, but jumped to offset {offset} and skipped {missed}"
                     yield self._anomaly(f"{prefix}poll-skip", (*ops, *skipped), text)
             expected, prefix, ops = offset + 1, "int-", (act.op, act.op)
         if act.polls:

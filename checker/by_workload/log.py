@@ -32,8 +32,8 @@ class LogChecker:
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
     An entry that was acknowledged before another was sent must come first in the log. It is lost if
-    it is missing while the later entry is present. If the later entries were never read either, the
-    verdict is inconclusive, because the log was not read to its end.
+    it is missing while the later entry is present. If no later entry was read either, the verdict
+    is inconclusive, because the log was not read to its end.
 
     A history of Kafka-style sends and polls is passed on to ``KafkaChecker(atomic=True)``.
 
@@ -77,7 +77,7 @@ class _Log:
     """One log, as its reads show it.
 
     ``at`` maps each position to its entry and the first read that saw it. ``places`` maps each
-    entry to its position. ``empty`` has the positions of the entries without content.
+    entry to its position. ``empty`` has the positions of the entries whose value is nil.
     """
 
     key: str
@@ -99,14 +99,14 @@ class _Log:
                 if isinstance(value, tuple) and value and isinstance(value[0], int):
                     self.reads.append((op, value[0], value[1:]))
                 else:
-                    tally.left_out["reads without a start position"] += 1
+                    tally.left_out["reads whose answer lacks its log position"] += 1
             case Read():
                 pass
             case _:
                 tally.left_out["calls other than appends and reads"] += 1
 
     def wrong_reads(self) -> Iterator[Anomaly]:
-        """Report reads that contradict each other, or show an entry twice, or one nobody appended.
+        """Report reads that contradict each other, or show a duplicated or invented entry.
 
         This also records the position of each entry, which the other checks need.
         """
@@ -123,7 +123,7 @@ class _Log:
                 if name == EMPTY:
                     self.empty.add(place)
                     if by is op and len(self.empty) > attempted[EMPTY]:
-                        what = "more empty (nil) entries than clients appended"
+                        what = "more empty (nil) entries than were appended"
                         text = f"{describe_key(self.key)} has {what}"
                         yield self._anomaly("unexpected-entry", (op,), text)
                     continue
@@ -143,7 +143,7 @@ class _Log:
                     yield self._anomaly("unexpected-entry", (op, first_sent[name]), text)
 
     def wrong_batches(self) -> Iterator[Anomaly]:
-        """Report batches whose entries were read only in part, or not at consecutive places."""
+        """Report batches whose entries are partly missing from the log, or not consecutive."""
         for op, batch in self.appends:
             named = [(offset, name) for offset, name in enumerate(batch) if name != EMPTY]
             # Each entry implies where its batch begins, and all must agree.
@@ -212,8 +212,9 @@ class _Log:
     def lost_empty(self) -> Iterator[Anomaly]:
         """Report a loss if reads show too few empty (nil) entries.
 
-        Empty entries cannot be told apart, only counted. All that were acknowledged before a
-        visible batch was sent must be visible too.
+        Empty entries cannot be told apart, only counted. Take the latest append whose entries some
+        read saw. Reads must show at least as many empty entries as were acknowledged before that
+        append began.
         """
         end = self._end
         read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]

@@ -35,7 +35,7 @@ class Flow:
 def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
     """Yield an anomaly with a short cycle for each group of mutually dependent transactions.
 
-    If a group has cycles of write-write dependencies alone (G0), only these are reported.
+    If a group has cycles of write-write dependencies alone (G0), its other cycles are not reported.
     """
     edges = list(flows)
     writes = [_cycle(group) for group in _groups([flow for flow in edges if flow.kind == "ww"])]
@@ -47,7 +47,7 @@ def cycles(flows: Iterable[Flow]) -> Iterator[Anomaly]:
 
 
 def _groups(flows: Sequence[Flow]) -> Iterable[Sequence[Flow]]:
-    """Return the flows that lie on cycles, grouped by strongly connected component."""
+    """Return the dependency edges that lie on cycles, grouped by strongly connected component."""
     numbers: dict[int, int] = {}
     for flow in flows:
         for op in (flow.earlier, flow.later):

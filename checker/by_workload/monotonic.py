@@ -27,7 +27,7 @@ class MonotonicChecker:
 
     1. A read or an increment never returns a smaller value of a key than the same process saw
        before, or than any process saw in a call that ended before this call began.
-    2. Reads of several keys can be put in one order in which no key shrinks.
+    2. Reads of several keys can be put in one order in which no key's value decreases.
 
     Cost: O(n log n).
     """

@@ -1,4 +1,4 @@
-"""Check the order of writes to different keys: Jepsen's long-fork, sequential, causal-reverse."""
+"""Check the order of writes across keys: Jepsen's long-fork, sequential, causal-reverse tests."""
 
 from __future__ import annotations
 
@@ -20,11 +20,10 @@ from hearsay.histories.values import identity, same
 
 @dataclass(frozen=True, slots=True)
 class LongForkChecker:
-    """Check that, for any two snapshots of the same keys, one includes all writes of the other.
+    """Check that, of any two reads of the same keys, one shows all writes that the other shows.
 
-    Each key must be written only once.  Two snapshots that each show a write that the other lacks
-    are a long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid
-    it.
+    Each key must be written only once.  Two reads that each show a write that the other lacks are a
+    long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid it.
     """
 
     name: str = "long-fork"
@@ -58,7 +57,7 @@ class LongForkChecker:
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
     """Return a long-fork anomaly if two multi-key reads each saw a write that the other missed.
 
-    It is enough to sort them by the number of writes seen, and to compare neighbours.
+    It is enough to sort the reads by the number of writes seen, and to compare neighbours.
     """
     for (fewer, one), (more, other) in pairwise(sorted(group, key=lambda each: len(each[0]))):
         if fewer.keys() <= more.keys():
@@ -76,7 +75,7 @@ def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
 
 
 def _changed(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | None:
-    """Return a key that was seen with two values, if there is one."""
+    """Return a key for which any two reads, in any groups, saw different values; else None."""
     values: dict[str, Value] = {}
     for group in groups:
         for present, _ in group:
@@ -111,7 +110,7 @@ class SequentialChecker:
                 elif present is not None:
                     text = (
                         f"a transaction found {describe_key(present)} but then missed "
-                        f"{describe_key(key)}, which had been written earlier"
+                        f"{describe_key(key)}, which had been written first"
                     )
                     kind, details = "missing-predecessor", (describe_op(op),)
                     found.append(anomaly(kind, "Jepsen, sequential", (op,), text, details))
@@ -164,12 +163,11 @@ class _Writes:
                     self._acknowledged.setdefault(name[0], []).append((name, op))
 
     def missed(self, latest: Op, seen: set[_Name], asked: KeysRead) -> Op | None:
-        """Return a write that ended before ``latest`` began, but that a read missed, if any.
+        """Return a write that one read should have seen but missed, if there is any.
 
-        ``asked`` has the keys that the read asked for, and ``seen`` the (key, value) pairs that it
-        returned. Of the writes that the read saw, ``latest`` began last. Unless
-        ``asked.all_values`` is true, a write counts as missed only if the read saw no value at all
-        for its key.
+        A read that saw the write ``latest`` must also see every write that ended before ``latest``
+        began. ``asked`` has the keys that it asked for, and ``seen`` the (key, value) pairs that it
+        returned. If it returns just one value per key, any value of the write's key will do.
         """
         keys_seen = {key for key, _ in seen}
         for key in asked.keys:

@@ -25,13 +25,13 @@ _BROKEN = {
     "monotonic-reads-violation": (
         "read {key} twice, but the second answer does not begin with the first"
     ),
-    "read-your-writes-violation": "appended to {key}, but then read it without that element",
+    "read-your-writes-violation": "appended an element to {key}, but its later read lacks it",
     "monotonic-writes-violation": (
         "appended to {key} twice, but a read shows the second element without the first before it"
     ),
     "writes-follow-reads-violation": (
-        "read {key} and then appended to it, but a read shows the new element without all the "
-        "previously read ones before it"
+        "read some elements of {key} and then appended a new one, but in another read, not all of "
+        "those elements precede the new one"
     ),
     "unexpected-element": "read an element of {key} that nobody had appended",
     "duplicated-element": "read {key} and found the same element twice",
@@ -52,7 +52,7 @@ class _Session:
 
 @dataclass(frozen=True, slots=True)
 class _Appended:
-    """An append, with what its process had read and appended before."""
+    """An append of the element ``name``, with what its process had read and appended before."""
 
     op: Op
     name: Hashable
@@ -85,8 +85,8 @@ class SessionChecker:
             if (twice := _repeated(appends)) is not None:
                 return Inconclusive(
                     Cause.INCOMPLETE_EVIDENCE,
-                    f"another operation appends the same element as {describe_op(twice)}, so "
-                    "reads do not reveal which of the two they saw",
+                    "two operations append the same element, so reads do not reveal which one "
+                    f"they saw; the second is {describe_op(twice)}",
                 )
             if len(reads) + len(appends) > 1:
                 tally.used += sum(observes(op.call, op.outcome) for op, _ in reads)
@@ -122,8 +122,8 @@ def _broken_by_reads(
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
     """Yield (kind, evidence) for each violation of monotonic reads or read-your-writes.
 
-    The caller passes ``sessions``, ``reads`` and ``appends`` empty. They are filled with the
-    session of each process, the answered reads, and the appends that did not fail.
+    This also fills ``sessions`` with the session of each process, ``reads`` with the answered
+    reads, and ``appends`` with the appends that did not fail. All three must start empty.
     """
     for op in part.ops:
         session = sessions.setdefault(op.process, _Session())
@@ -154,7 +154,7 @@ def _broken_by_writes(
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
     """Yield violations of monotonic writes and writes-follow-reads, with their evidence.
 
-    A read by any process can reveal them.  The evidence ends with the misplaced append.
+    A read by any process can reveal them.  The evidence ends with the append that is out of order.
     """
     for reader, names in reads:
         places: Mapping[Hashable, int] = {name: at for at, name in enumerate(names)}
@@ -189,7 +189,7 @@ def _not_appended_once(
 def _distinct(
     reads: Sequence[tuple[Op, tuple[Hashable, ...]]],
 ) -> Iterator[tuple[Op, tuple[Hashable, ...]]]:
-    """Yield the reads worth checking: the longest one, and those that are not a prefix of it."""
+    """Yield the read of the longest list, and each read whose list is not a prefix of that one."""
     if not reads:
         return
     longest = max(reads, key=lambda read: len(read[1]))

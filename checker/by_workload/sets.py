@@ -40,10 +40,10 @@ class _Element:
 
 @dataclass(frozen=True, slots=True)
 class SetChecker:
-    """Check that each set's last read has all acknowledged elements, and none that nobody added.
+    """Check that each set's last read has all acknowledged elements, and no invented ones.
 
     Only the read that completed last is checked. An element counts as lost only if it was added
-    before that read began. In a Hearsay run, a set without a final read is left out.
+    before that read began. In a Hearsay run, a set without a final read is not checked.
     """
 
     name: str = "set"
@@ -83,7 +83,7 @@ class SetChecker:
                     found.append(
                         anomaly("lost-element", "Jepsen, set", (*element.adds, last), text)
                     )
-        note = f"{recovered:,} found whose addition had an unknown outcome"
+        note = f"{recovered:,} recovered from adds of unknown outcome"
         return concluded(found, tally.observed(history), note)
 
 
@@ -91,10 +91,10 @@ class SetChecker:
 class SetFullChecker:
     """Check that every read has the elements that were known to be in the set when it began.
 
-    An element that such a read misses is *lost* if the last reads miss it too. It is *stale* if a
-    later read returns it again, or if a Hearsay run has no final read of the set. If the final
-    reads of a Hearsay run show the element on some nodes but not on others, the verdict is
-    inconclusive.
+    An element that a read misses is *stale* if a later read returns it again, and *lost* if none
+    does. In a Hearsay run, only a final read can prove a loss; without one, the element counts as
+    stale. If the final reads of a Hearsay run show the element on some nodes but not on others, the
+    verdict is inconclusive.
 
     Attributes:
         linearizable: True if stale elements are violations. If false, or if a worse violation is
@@ -125,7 +125,7 @@ class SetFullChecker:
                 tally.used += state in {"stable", "stale"}
                 tally.left_out["elements added after the last read began"] += state == "never read"
                 if state == "lost" and _last_missed(element).invoked < history.last_reads_from:
-                    unknown = "elements missed only by early, possibly stale reads"
+                    unknown = "elements missed only before the final reads"
                     tally.left_out[unknown] += not self.linearizable
                     stale.append(_stale(key, element))
                 elif state == "lost":
@@ -218,15 +218,18 @@ def _state(element: _Element) -> Literal["stable", "stale", "lost", "never read"
 
 
 def _is_back(element: _Element) -> bool:
-    """Return whether the last read to miss the element overlaps or precedes one that saw it."""
+    """Return whether an element that some reads missed was seen again, and so is not lost.
+
+    The read that saw it must not have ended before the last of those reads began.
+    """
     return element.last_seen is not None and not precedes(element.last_seen, _last_missed(element))
 
 
 def _may_lag(element: _Element, history: History) -> bool:
     """Return whether replication lag could explain why the last read missed the element.
 
-    If one final read saw the element and a later one missed it, the second node may just be behind.
-    That is no excuse if both reads are known to have gone to the same node.
+    If one final read saw the element and a later one missed it, a node may just be behind. That is
+    no excuse if both reads are known to have gone to the same node.
     """
     seen = element.last_seen
     if seen is None or not 0 < history.last_reads_from <= seen.invoked:
@@ -272,7 +275,7 @@ def _dispute(key: str, element: _Element, read: Op) -> str:
 def _missing(
     kind: str, key: str, element: _Element, read: Op, end: str, *, headline: str
 ) -> Anomaly:
-    assert element.known_by is not None, "a missed element must have been added or read before"
+    assert element.known_by is not None, "a read can miss only an element known to be in the set"
     clock = clock_for((element.known_by, read))
     how = "added" if isinstance(element.known_by.call, Add) else "read"
     return anomaly(

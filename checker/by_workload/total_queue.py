@@ -66,7 +66,7 @@ class TotalQueueChecker:
                 tally.left_out["elements whose queue was not drained"] += missing
                 missing = 0
             elif not was_asked:
-                tally.left_out["elements whose queue never answered a dequeue"] += missing
+                tally.left_out["elements of queues on which no dequeue succeeded"] += missing
             elif missing <= open_takes:
                 reason = "elements that a dequeue of unknown outcome may have taken"
                 tally.left_out[reason] += missing
@@ -87,7 +87,7 @@ class TotalQueueChecker:
                     text = f"was put into {{queue}} {how_often(element.certain)}, but {came_out}"
                     found.append(_anomaly("lost-element", key, element, text))
         note = (
-            f"{recovered:,} found whose enqueue had an unknown outcome, {duplicated:,} duplicated"
+            f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"
         )
         return concluded(found, tally.observed(history), note)
 

@@ -40,13 +40,14 @@ In a correct system, an event has several revisions only if it was written sever
 
 @dataclass(slots=True)
 class _Event:
-    """The known facts about one event. Events with the same value are the same event.
+    """The known facts about one event: a value that was written to a watched key.
 
     Attributes:
         value: The value that was written.
         writes: The transactions that wrote it and were not refused.
         refused: The first transaction that wrote it and was refused.
-        revisions: Maps each revision of the event to the first write or watch that returned it.
+        revisions: Maps each revision that was reported for this value to the first write or watch
+            that reported it. A value that was written twice may have two revisions.
         seen: The earliest to complete among the watches that saw it.
     """
 
@@ -108,7 +109,7 @@ class _Log:
     watches: list[_Watch] = field(default_factory=list)
 
     def take(self, op: Op, step: Send | Poll, answer: object) -> None:
-        """Record a step of the transaction ``op``; ``answer`` is its result, if known."""
+        """Record one write or watch within the transaction ``op``, and its ``answer`` if known."""
         match step, answer:
             case Send(element=value), _:
                 event = self._event(value)
@@ -155,7 +156,7 @@ class _Log:
     def _origins(self) -> Iterator[Anomaly]:
         """Report events that a watch saw although no successful write can have produced them.
 
-        The write failed, was never attempted, or began only after the watch had ended.
+        Either nobody tried to write the event, or its write failed, or began after the watch ended.
         """
         for event in self.events.values():
             if event.seen is None:
@@ -175,7 +176,7 @@ class _Log:
                 )
 
     def _duplicates(self) -> Iterator[Anomaly]:
-        """Report values that appear at more revisions than they were written."""
+        """Report values that have more revisions than writes."""
         for event in self.events.values():
             if len(event.revisions) > max(len(event.writes), 1):
                 revisions = " and ".join(map(str, sorted(event.revisions)))
@@ -198,7 +199,7 @@ class _Log:
                 first = write, told
 
     def _writer(self, name: Hashable) -> Op | None:
-        """Return the transaction that wrote the event; ``None`` unless exactly one may have."""
+        """Return the transaction that wrote the event ``name``; None if none or several did."""
         writes = self.events[name].writes
         return writes[0] if len(writes) == 1 else None
 

@@ -1,7 +1,7 @@
 """Decorators that compile kernels with numba.
 
 A function that only other kernels call is *inner*.  It needs no entry points for Python and C,
-and no place of its own in the cache, since it is compiled into its callers.  Leaving both out
+and no place of its own in the cache, since it is compiled into its callers.  Leaving these out
 halves the compile time.
 """
 
@@ -35,7 +35,7 @@ def inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
 
 
 def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
-    """Compile a kernel that allocates nothing, without reference counts, and cache it.
+    """Compile and cache a kernel with reference counting off; it must not allocate memory.
 
     With reference counting, each access to an array in a tuple updates a count, which took nine
     tenths of the run time.
@@ -44,5 +44,5 @@ def bare_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
 
 
 def bare_inner_jit(function: Callable[_Args, _Answer]) -> Callable[_Args, _Answer]:
-    """Compile a helper of kernels without reference counts; it must not allocate memory."""
+    """Compile a kernel's helper with reference counting off; it must not allocate memory."""
     return cast("Callable[_Args, _Answer]", njit(**_INNER, **_BARE)(function))

@@ -19,8 +19,8 @@ class Linearizable:
     Attributes:
         order: Computes one linearization when it is called: every answered operation, and the
             indeterminate ones that it assumes to have happened. Searches identify operations by
-            ``Op.index``, and return an empty order unless called with ``traced=True``; near-linear
-            algorithms identify them by their row in ``Columns``.
+            ``Op.index``, and record an order only if run with ``traced=True`` (else it is empty);
+            near-linear algorithms identify them by their row in ``Columns``.
         configurations: Number of configurations that a search explored.
     """
 

@@ -54,14 +54,14 @@ class _Part:
 
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
-    """The result for one key: its problem (None if it is linearizable), and the engine's name."""
+    """One key's problem (None if it is linearizable), and the name of the algorithm used."""
 
     problem: Anomaly | Inconclusive | None
     engine: str
 
 
 Each: TypeAlias = Callable[[Callable[[str], KeyVerdict], Iterable[str]], Iterable[KeyVerdict]]
-"""The ``map`` with which a check is applied to each key: the built-in one, or a pool's."""
+"""A function like ``map`` that applies a check to each key, possibly in a pool of threads."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,7 +273,7 @@ def _summary(history: History, judged: Sequence[KeyVerdict]) -> Verdict:
 
 
 def _engines(judged: Sequence[KeyVerdict]) -> str:
-    """Say which engines decided, and how many keys each one decided if there are several."""
+    """Say which algorithm decided the keys; if several did, say how many keys each decided."""
     counts = Counter(each.engine for each in judged)
     if len(counts) == 1:
         return f"by {judged[0].engine}"

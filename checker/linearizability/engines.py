@@ -22,8 +22,11 @@ WINDOW: Final = "windowed search"
 NEAR_LINEAR: Final = "near-linear algorithm"
 
 SMALL_OPS_MAX: Final = 500
-"""The search in Python is tried first on histories of up to this many operations, as it may end
-before numba is even imported.  On longer ones, the compiled search is a hundred times as fast."""
+"""Histories of up to this many operations are first searched for a linearization in Python.
+
+That may take less time than importing numba.  On longer histories, the compiled search is a hundred
+times as fast.
+"""
 
 TINY_OPS_MAX: Final = 20
 """Python beats the compiled search only up to this many ops, if numba is already imported."""
@@ -31,7 +34,8 @@ TINY_OPS_MAX: Final = 20
 SMALL_STATES_MAX: Final = 20_000
 """The limit on configurations for a first try at each key that needs the compiled search.
 
-Only then do undecided keys get the full budget, so that one key cannot starve the others.
+Undecided keys get the full budget only after every key has had its first try, so that one hard key
+cannot starve the others.
 """
 
 EASY_STATES_MAX: Final = 2_000
@@ -73,7 +77,7 @@ def find(
 
 
 def refuter(ops: Sequence[Op], model: Model[State]) -> Refuter[State]:
-    """Return a ``Refuter``, which checks subsets of ``ops`` for violations.  This imports numba."""
+    """Return a ``Refuter``, which checks subsets of ``ops`` for violations; numba loads slowly."""
     from hearsay.checker.linearizability.search.compiled.search import Refuter  # noqa: PLC0415
 
     return Refuter(ops, model)

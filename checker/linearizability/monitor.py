@@ -17,7 +17,7 @@ from hearsay.histories.notation import clock_for, describe_key, describe_op
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
 
 _Event: TypeAlias = tuple[Nanos, bool, int]
-"""An event: (time, is a completion, op's index). So at equal times, invocations sort first."""
+"""A triple (time, is a completion, op's index); at equal times, invocations (False) sort first."""
 
 
 @dataclass(slots=True)
@@ -34,9 +34,9 @@ class _Key(Generic[State]):
 class LinearizabilityMonitor(Generic[State]):
     """A checker that is fed with calls and their outcomes, in time order, as they happen.
 
-    An answer is judged once all calls that were invoked before the answer arrived have their
-    outcomes: until then, one of those calls may still explain it.  The monitor keeps only the
-    operations that are not judged yet, and the indeterminate ones that may change the state.
+    Any call that is in flight when an answer arrives may still explain that answer. So the answer
+    is judged only once all those calls have their outcomes.  The monitor keeps only the operations
+    that are not judged yet, and the indeterminate ones that may change the state.
     """
 
     def __init__(self, model: Model[State] | Specification[State], budget: Budget) -> None:
@@ -56,7 +56,7 @@ class LinearizabilityMonitor(Generic[State]):
     def invoked(self, process: ProcessId, call: Call, at: Nanos) -> Anomaly | None:
         """Record that a process made a call; return the violation if one is certain now.
 
-        The call gets the next index of the run.
+        Calls are numbered in the order of invocation; that number becomes ``Op.index``.
 
         Raises:
             ForeignCall: The model does not know the call.
@@ -124,7 +124,7 @@ class LinearizabilityMonitor(Generic[State]):
 
     @staticmethod
     def _due(key: _Key[State], horizon: Nanos) -> Iterator[tuple[Op, bool]]:
-        """Remove and yield the key's events before ``horizon``, as (op, whether it completes)."""
+        """Remove and yield the key's events before ``horizon``, as (op, is a completion)."""
         while key.events and key.events[0][0] < horizon:
             _, is_completion, index = heapq.heappop(key.events)
             op = key.ops[index]
@@ -150,7 +150,8 @@ def _anomaly(key: str, stuck: Stuck) -> Anomaly:
     clock = clock_for([stuck.op])
     states = ", or ".join(end.state for end in stuck.dead_ends)
     reasons = tuple(
-        f"possible state {end.state} does not fit: {end.reason}" for end in stuck.dead_ends
+        f"possible state {end.state} does not fit the answer: {end.reason}"
+        for end in stuck.dead_ends
     )
     return Anomaly(
         kind=KIND,

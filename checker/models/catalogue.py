@@ -28,7 +28,7 @@ from hearsay.histories.notation import describe_value
 
 
 def _fixed(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:
-    """Return a factory for a model with a fixed initial state; it rejects any initial value."""
+    """Turn ``make`` into a factory that raises ValueError if it is given an initial value."""
 
     def factory(initial: Scalar) -> Model[Any]:
         model = make()

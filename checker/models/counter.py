@@ -55,7 +55,7 @@ class Counter:
 
 
 def _told(call: Call, outcome: Ok, otherwise: int | None) -> Value:
-    """Return the counter value that the call returned; ``otherwise`` is the default if none."""
+    """Return the counter value in the call's answer, or ``otherwise`` if the answer has none."""
     if not outcome.values:
         return otherwise
     told = outcome.values[0]
@@ -66,5 +66,7 @@ def _require_integer(initial: Value) -> int:
     if initial is None:
         return 0
     if type(initial) is not int:
-        raise ValueError(f"a counter needs an integer to start with, not {describe_value(initial)}")
+        raise ValueError(
+            f"a counter needs an integer as initial value, not {describe_value(initial)}"
+        )
     return initial

@@ -1,8 +1,7 @@
 """Locks: mutexes of four kinds, and semaphores.
 
-A lock service answers an acquisition when it has granted it.  An acquisition that timed out may
-have been granted, or may still be; a release that timed out may have freed the lock, or may
-still do so.
+An acquisition is answered only once the lock is granted.  An acquisition that timed out may have
+been granted, or may still be; a release that timed out may have freed the lock, or may still do so.
 """
 
 from __future__ import annotations
@@ -106,7 +105,7 @@ class FencedMutex:
 
     name = "fenced-mutex"
     initial: tuple[LockState, int] = (FREE, -1)
-    """The owner of the lock, and the largest token that was given."""
+    """The owner of the lock, and the largest fencing token issued so far."""
 
     def step(
         self, state: tuple[LockState, int], call: Call, outcome: Ok | None

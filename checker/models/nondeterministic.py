@@ -46,7 +46,7 @@ def as_model(model: Model[State] | Specification[State]) -> Model[Any]:
 
 
 class Possibilities(Generic[State]):
-    """A specification turned into a deterministic model, whose states are sets of states.
+    """A deterministic model that wraps a possibly nondeterministic ``Specification``.
 
     The state of this model is the set of all states that the specification could be in. An order of
     operations is legal exactly if that set never becomes empty (the subset construction of Rabin &

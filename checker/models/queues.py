@@ -17,7 +17,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 QueueState: TypeAlias = tuple[Hashable, ...]
-"""The elements, each wrapped by ``identity``, in the order in which they will come out."""
+"""The elements as (type, value) pairs, in the order in which they will come out."""
 
 _ANY: Final = "any"
 

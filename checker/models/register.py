@@ -78,7 +78,8 @@ class CasRegister:
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
         """Return the value that the register must hold for this call, or None if any value fits.
 
-        That is the value returned, or the expected value of an indeterminate compare-and-set.
+        That is the value returned. An indeterminate compare-and-set needs its expected value, since
+        it has no effect otherwise.
         """
         match call:
             case Read():

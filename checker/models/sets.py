@@ -13,7 +13,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 SetState: TypeAlias = frozenset[Hashable]
-"""The elements, each wrapped by ``identity``."""
+"""The elements as (type, value) pairs, so that 1 differs from True."""
 
 
 class SetModel:

@@ -1,4 +1,4 @@
-"""A key-value store with atomic transactions, and registers that are written together."""
+"""Two transactional models: a key-value store, and a group of registers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.values import identity
 
 StoreState: TypeAlias = tuple[tuple[str, Hashable], ...]
-"""Pairs of a key and the ``identity`` of its value, sorted by key.  Absent keys are left out."""
+"""Pairs of a key and its value, sorted by key.  Absent keys are left out.
+
+Values are tagged with their types by the function ``identity``, so that 1 differs from True.
+"""
 
 
 class KeyValueStore:
@@ -109,7 +112,7 @@ def _elements(value: Hashable) -> tuple[Hashable, ...]:
 
 
 def _is_list(value: Hashable) -> bool:
-    """Return whether ``value``, a result of ``identity``, stands for a list and not a scalar."""
+    """Return whether ``value``, as tagged by ``identity()``, stands for a list and not a scalar."""
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 

@@ -1,4 +1,4 @@
-"""A text that is replaced, extended, and read as a whole."""
+"""A model of a string with the calls write, append and read."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ class Text:
     name = "kv"
 
     def __init__(self, initial: Scalar = None) -> None:
-        """Create a text that is ``initial`` before the first write; None is the empty text."""
+        """Create the model; ``initial`` is the string before the first write, and None means ""."""
         match initial:
             case None | str():
                 self.initial = initial or ""
             case _:
                 given = describe_value(initial)
-                raise ValueError(f"a {self.name} needs a string to start with, not {given}")
+                raise ValueError(f"a {self.name} needs a string as initial value, not {given}")
 
     def step(self, state: str, call: Call, outcome: Ok | None) -> str | Inconsistent:
         match call:

@@ -12,7 +12,7 @@ from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
 VersionedState: TypeAlias = tuple[Hashable, int]
-"""The pair (``identity`` of the value, version); the version is 0 before the first put."""
+"""The pair (value tagged with its type, version); the version is 0 before the first put."""
 
 
 class VersionedRegister:
@@ -20,7 +20,7 @@ class VersionedRegister:
 
     1. A put takes effect exactly if it names the current version, which then grows by one. It
        returns whether it took effect. A put that completes ok without a return value may or may not
-       have taken effect; unlike an indeterminate one, it cannot do so after its completion.
+       have taken effect; unlike an indeterminate one, it cannot take effect after its completion.
     2. A read returns the value and its version, or None where there is no value yet.
     """
 
@@ -66,7 +66,7 @@ class VersionedRegister:
 
 
 def _seen(outcome: Ok) -> Hashable:
-    """Convert the answer of a read to a state; return None if the answer is malformed."""
+    """Convert a read's answer to a ``VersionedState``; return None if the answer is malformed."""
     match outcome.values[0]:
         case None | ():
             return VersionedRegister.initial

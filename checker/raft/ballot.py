@@ -24,8 +24,8 @@ class _Vote:
 class Ballot:
     """The terms and votes of one node, checked event by event.
 
-    Only the order of the node's own events is used.  A vote that was neither durable nor told to
-    anybody when the node died never existed: the next incarnation may vote for another candidate.
+    Only the order of the node's own events is used.  If the node dies before it has persisted or
+    sent a vote, that vote does not count: the next incarnation may vote for another candidate.
     """
 
     def __init__(self, node: str, findings: Violations) -> None:
@@ -46,8 +46,8 @@ class Ballot:
         """Check the term and vote that the node restarted with; skip this on its ``first`` start.
 
         ``here`` locates the event in the node's trace. A node that knows that it lost its disk need
-        not recover anything. This checker still remembers its earlier votes, so a vote for a second
-        candidate in one of those terms is reported.
+        not recover anything. The node's earlier votes still count, so a vote for a second candidate
+        in the same term is reported.
         """
         if is_wiped(event):
             self._told_term = 0

@@ -18,7 +18,7 @@ from hearsay.checker.raft.prefix import Prefix, common, cut, empty_log, extend, 
 from hearsay.histories.cluster.trace import Answered, Applied
 
 BEFORE_ALL_TERMS: Final = -1
-"""A term below all real ones. The empty log counts as committed in it, and so from the start."""
+"""A term below all real ones: the term in which the empty log counts as committed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class TraceEvidence:
 
 @dataclass(frozen=True, slots=True)
 class Election:
-    """A won election: the ``leader``, and the ``voters`` according to its log at that time."""
+    """A won election: the ``leader``, and the voting members according to its log at that time."""
 
     leader: str
     voters: tuple[str, ...]
@@ -66,7 +66,7 @@ class Cluster:
         self._terms: dict[int, Sighting] = {}
         self._begun: set[int] = set()
         self._foreign: dict[Prefix, None] = {}
-        """Entries that some node has, but that their term's leader was not yet seen to append.
+        """Entries seen on some node, but not yet seen appended by the leader of their term.
 
         Traces are read in any order, so the leader's own event may still come.
         """
@@ -78,7 +78,7 @@ class Cluster:
         self._terms.setdefault(term, here)
 
     def begun(self, term: int) -> None:
-        """Record that an election was held in ``term``, because some node voted in it."""
+        """Record that some node voted in ``term``, which proves that an election was held."""
         self._begun.add(term)
 
     def voted(self, term: int, voter: str, candidate: str) -> None:
@@ -122,7 +122,7 @@ class Cluster:
                 self._foreign[prefix] = None
             other = self._entries.setdefault((prefix.index, term), prefix)
             if other is not prefix:
-                assert other.seen is not None, "an entry lacks the event that first showed it"
+                assert other.seen is not None, "an entry has no record of who appended it"
                 differs = common(other, prefix).index + 1
                 self._findings.report(
                     Invariant.LOG_MATCHING,
@@ -139,7 +139,7 @@ class Cluster:
         return prefix
 
     def find(self, index: int, term: int, digest: int) -> Prefix | None:
-        """Return the log with this last ``index`` and ``term`` and this chained ``digest``.
+        """Return the log that ends at ``index`` and ``term`` and has this chained ``digest``.
 
         Return ``None`` if no node has had such a log so far.
         """
@@ -171,7 +171,7 @@ class Cluster:
     def was_durable(self, node: str, term: int, last_index: int, last_term: int) -> bool:
         """Return whether ``node``'s disk ever held the entry (``last_index``, ``last_term``).
 
-        ``term`` is a lower bound on the node's own persisted term: earlier disk states are ignored.
+        Only times at which the node's persisted current term was at least ``term`` count.
         """
         first = bisect_left(self._durable_terms, term)
         return any(
@@ -186,8 +186,8 @@ class Cluster:
     ) -> None:
         """Record that the leader of ``term`` committed all of ``log``.
 
-        The leader needed a majority of ``voters``.  ``own_disk`` is true if its own
-        disk held ``log`` at that time.
+        ``voters`` is the membership at that time.  ``own_disk`` is true if the leader's own disk
+        already held ``log``.
         """
         self._agree(log, here)
         prefix = log
@@ -212,11 +212,9 @@ class Cluster:
         ``dropped`` is the node's log up to and including the first entry that it removed.
         ``last_term`` is the term of the node's last entry before the truncation.
 
-        A node truncates only in favour of a log with a later last term, and such a log has every
-        entry committed in terms up to ``last_term``. So it is a violation if the removed entry is
-        committed in one of those terms, even if the checker sees that commit only afterwards. A
-        commit in a later term proves nothing: a node may drop an entry that another leader commits
-        later.
+        It is a violation if the removed entry is committed in a term up to ``last_term``, because
+        the newer log that replaces it must have all such entries. A commit in a later term is
+        legal: a node may drop an entry that another leader commits afterwards.
         """
         if dropped.truncated_term is None or last_term > dropped.truncated_term:
             dropped.truncated_term, dropped.truncated_seen = last_term, here
@@ -307,7 +305,11 @@ class Cluster:
                 )
 
     def _check_origins(self, findings: Violations) -> None:
-        """Check that some node voted in each term, and that leaders wrote all entries."""
+        """Check that no term or entry came from nowhere.
+
+        A term begins with an election, so some node must have voted in each term that a node
+        adopted. And each entry must have been appended by the leader of its term.
+        """
         for term, here in self._terms.items():
             if term not in self._begun:
                 findings.report(
@@ -323,7 +325,7 @@ class Cluster:
             if entry not in self._foreign
         }
         for entry in self._foreign:
-            assert entry.seen is not None, "an entry lacks the event that first showed it"
+            assert entry.seen is not None, "an entry has no record of who appended it"
             original = written.get((entry.index, entry.term))
             findings.report(
                 Invariant.FROM_LEADERS,
@@ -346,7 +348,7 @@ class Cluster:
         elif original is None:
             said = f"appended {what}, which {leader.node}, the leader, never wrote"
         elif entry.digest != original.digest:
-            said = f"stored {what}, but not as leader {leader.node} wrote it"
+            said = f"stored {what}, but leader {leader.node} wrote it differently"
         else:
             said = (
                 f"stored {what}, but the entries before it differ from those of leader"
@@ -387,10 +389,9 @@ class Cluster:
     ) -> None:
         """Check that a majority of ``members`` had an entry on disk when the leader committed it.
 
-        ``decision`` is that commit. A member counts only if it was in the leader's term when it
-        held the entry. If the leader committed several entries in a row without a majority, the
-        earliest is reported. The commit is also marked as the cause of any other violation that has
-        it as evidence.
+        ``decision`` has the leader's term and its log up to that entry. A member counts only if it
+        was in that term when it held the entry. If several entries in a row lacked a majority, the
+        earliest is reported. Other violations that involve this commit are then blamed on it.
         """
         leader = decision.sighting.node
         unheard = sum(member in evidence.silent and member != leader for member in members)
@@ -432,7 +433,7 @@ class Cluster:
         findings.blame_commit(decision.sighting)
 
     def _before(self, decision: TermPrefix) -> TermPrefix | None:
-        """Step back by one entry: if ``decision`` commits entry n, return the record for n - 1.
+        """Return the commit of entry n - 1, where ``decision`` is the commit of entry n.
 
         Return ``None`` unless the same leader committed entry n - 1 in the same term.
         """
@@ -457,7 +458,7 @@ class Cluster:
         if holds(log, longest):
             self.committed, self._committed_seen = log, here
             return
-        assert seen is not None, "a conflict needs an earlier commit, but none was recorded"
+        assert seen is not None, "two committed logs diverge, but the earlier commit is unknown"
         self._findings.report(
             Invariant.COMMITTED_AGREE,
             f"{_who(seen, here)} committed logs that diverge at entry"

@@ -1,7 +1,7 @@
 """Check leader completeness: a new leader must hold all entries committed in earlier terms.
 
-It must also hold all entries that were acknowledged to clients. The code calls a log prefix that
-was committed, or whose last entry was acknowledged, a *promise*.
+It must also hold all entries that were acknowledged to clients. A *promise* is a log prefix whose
+last entry was committed or acknowledged.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ class TermPrefix:
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """A violation: a new leader lacks entries that an earlier term committed or acknowledged.
+    """A violation: a new leader lacks entries committed or acknowledged in an earlier term.
 
-    ``promise`` is the log up to those entries, and ``election`` is the new leader's log.
+    ``promise`` is the log that ends with those entries, and ``election`` is the new leader's log.
     """
 
     promise: TermPrefix
@@ -46,13 +46,13 @@ class Completeness:
     """Checks that each new leader holds everything committed or acknowledged in earlier terms.
 
     A log prefix that was committed or acknowledged is called a *promise*. Promises and elections
-    may be recorded in any order. Two lists, both sorted by term, make one comparison enough in most
-    cases:
+    may be recorded in any order. Comparing every promise with every leader's log would be slow, so
+    two summaries are kept, both sorted by term:
 
-    1. ``_joins[k]`` is the longest promise made up to term ``_promise_terms[k]``. It contains all
-       other promises up to that term, unless two of them conflict (``_branched``).
-    2. ``_meets[k]`` is the common prefix of the logs of all leaders elected in term
-       ``_election_terms[k]`` or later. If it contains a promise, so do all these logs.
+    1. A new leader's log is compared with ``_joins[k]``, the longest promise in the terms up to
+       ``_promise_terms[k]``. That promise contains the others, unless two conflict (``_branched``).
+    2. A new promise is compared with ``_meets[k]``, the common prefix of the logs of all leaders
+       elected in term ``_election_terms[k]`` or later.
 
     Cost: O(log n) per promise and per election on a run that keeps the rule.
     """
@@ -81,7 +81,7 @@ class Completeness:
             for election in self._elections[election_term]:
                 if not holds(election.prefix, prefix):
                     return Gap(record, election)
-        raise AssertionError("each later leader has the committed entries, but _meets lacks them")
+        raise AssertionError("the cached common prefix of the leaders' logs is too short")
 
     def elected(self, term: int, prefix: Prefix, sighting: Sighting) -> Gap | None:
         """Record that a leader of ``term`` was elected with the log ``prefix``.

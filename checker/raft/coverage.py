@@ -69,7 +69,7 @@ def visited(traces: Mapping[str, Sequence[NodeEvent]], events: Sequence[Event]) 
     3. log, compared with that of the leader of the highest term (or, without a leader, with the
        most up-to-date one): equal, behind, ahead or diverged;
     4. commit index: whether it is the highest, and whether it is the end of the node's own log;
-    5. the kind of the latest fault that is active on the node, if any, and whether it started
+    5. the kind of the latest fault that is active on the node, if any, and whether the node started
        without its disk and has not learned of a commit since.
 
     Logs are compared by their last entries, which is enough where log matching holds.
@@ -222,7 +222,7 @@ class _Cluster:
             index -= 1
 
     def state(self) -> int:
-        """Return the state as one number: the nodes' codes, sorted so that names do not matter."""
+        """Return the abstract state as one integer: a bit field per node, in sorted order."""
         nodes = self._all
         highest = max([node.term for node in nodes])
         commit_max = max([node.commit for node in nodes])

@@ -85,7 +85,7 @@ def is_wiped(event: Booted) -> bool:
 
 @dataclass(slots=True)
 class _Finding:
-    """The first violation of an invariant; ``seen_on`` counts its violations on each node."""
+    """The first violation of an invariant; ``seen_on`` counts all of its violations, per node."""
 
     explanation: str
     sightings: tuple[Sighting, ...]
@@ -94,7 +94,7 @@ class _Finding:
 
 
 class Violations:
-    """The violations found so far: the first of each invariant, and how many there were."""
+    """The violations found so far: for each invariant, the first violation and a count."""
 
     def __init__(self) -> None:
         self._found: dict[Invariant, _Finding] = {}
@@ -111,17 +111,18 @@ class Violations:
     ) -> None:
         """Record a violation; ``sightings`` are the events that prove it, the decisive one last.
 
-        ``blamed`` is the event that broke the rule, if the other sightings only show the context.
+        If ``blamed`` is given, the anomaly takes its time and node from that event alone.
         """
         events = tuple(sighting for sighting in sightings if sighting is not None)
         found = self._found.setdefault(invariant, _Finding(explanation, events, blamed, Counter()))
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
-        """Blame the unjustified commit ``wrong`` for each violation that has it as evidence.
+        """Make violations that follow from an unjustified commit point at the node that made it.
 
-        The evidence may instead show the same node applying or acknowledging the wrongly committed
-        entries later. Then that later event gets the blame.
+        ``wrong`` is that commit. A violation follows from it if its evidence shows the same node
+        committing, applying or acknowledging those entries, then or later. The anomaly then takes
+        its time and node from that event.
         """
         assert isinstance(wrong.event, Committed), "the event to blame must be a commit"
         for found in self._found.values():
@@ -144,7 +145,7 @@ class Violations:
         return other
 
     def anomalies(self) -> tuple[Anomaly, ...]:
-        """Return one anomaly for each violated invariant, in the order of ``Invariant``."""
+        """Return one anomaly per violated invariant, in the order of the enum ``Invariant``."""
         return tuple(
             _anomaly(invariant, self._found[invariant])
             for invariant in Invariant

@@ -78,7 +78,7 @@ class ClusterLife:
     compared for drawing only, and only if the nodes share a clock.
 
     A killed node records no stop. If it boots again, its last event before that boot counts as the
-    end of its process. If it never does, it gets no ``End``.
+    end of its process. If it stays down, it gets no ``End``.
 
     Attributes:
         roles: The role names used by ``RoleChanged``; a node that boots is a follower.
@@ -100,7 +100,7 @@ class ClusterLife:
 def cluster_life(
     traces: Mapping[str, Sequence[NodeEvent]], *, points_max: int | None = POINTS_MAX
 ) -> ClusterLife:
-    """Summarize the traces; each series has at most ``points_max`` (>= 2) points, if given."""
+    """Summarize the traces; ``points_max`` (>= 2, or None) caps each time series' length."""
     assert points_max is None or points_max >= 2, points_max
     lives = {node: _Life(node) for node in sorted(traces)}
     for node, life in lives.items():

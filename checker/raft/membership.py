@@ -42,7 +42,7 @@ class ReportedMemberships:
         self._counted[here.node, line] = (log, voters, here)
 
     def finish(self, findings: Violations) -> None:
-        """Report each node that used other voters than those recorded in its own log."""
+        """Report each node that used a set of voters different from the one in its own log."""
         for log, voters, here in self._counted.values():
             expected, seen = self._in_force(log, here.node)
             if voters != expected:
@@ -84,7 +84,7 @@ class Electorate:
         self.voters, self._since, self._seen = voters, self._memberships.since(log), here
 
     def counts(self, log: Prefix, here: Sighting) -> None:
-        """Record the node's voters and log, to check later that the log names the same voters.
+        """Record whom the node regards as voters, to check later that its ``log`` agrees.
 
         This is called when the node restarts, leads or commits.
         """
@@ -115,7 +115,7 @@ class Electorate:
     def began(self, event: MembershipChanged, term: int, committed: Prefix, here: Sighting) -> None:
         """Check that the node, as leader, is allowed to begin a membership change now.
 
-        This method must be called before ``changed``.
+        Call this before the method ``changed``.
         """
         if self._since > committed.index:
             self._report(

@@ -173,7 +173,7 @@ class _Node:
         return False
 
     def resume(self) -> bool:
-        """Judge the waiting events as far as possible.  Return whether any was judged."""
+        """Try again to judge the events that ``feed`` queued.  Return whether any was judged."""
         before = len(self._queue)
         while self._queue and self._take(self._queue[0]):
             self._queue.popleft()
@@ -208,7 +208,7 @@ class _Node:
         """Handle an event before the node's first boot or after a stop; return whether to judge it.
 
         An event before the first boot cannot be judged: the start of the trace is missing.  An
-        event after a stop is reported as a violation, and can be judged.
+        event after a stop is a violation in itself, but is still judged like any other.
         """
         if not self._boots:
             self._from_the_start = False

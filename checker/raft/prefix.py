@@ -17,9 +17,9 @@ class Prefix:
         seen: The first event that appended this entry.
         commit_term, commit_seen: The lowest term whose leader committed this entry, and the event
             that shows the commit. ``Cluster`` sets both.
-        truncated_term, truncated_seen: Set by ``Cluster`` when a node truncates its log from this
-            entry on: the term of that log's last entry, and the event. If several nodes do so, the
-            highest term is kept.
+        truncated_term, truncated_seen: ``Cluster`` sets both when a node deletes this entry and all
+            later ones. They hold the node's last log term before the deletion, and the event. If
+            several nodes delete the entry, the highest term is kept.
     """
 
     __slots__ = (
@@ -69,7 +69,7 @@ def empty_log() -> Prefix:
 
 
 def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Prefix, bool]:
-    """Return ``prefix`` with one more entry, and whether that log is seen for the first time.
+    """Return ``prefix`` with one more entry, and whether the resulting log is new to the tree.
 
     Raises:
         OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.
@@ -91,7 +91,7 @@ def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Pref
 
 
 def cut(prefix: Prefix, index: int) -> Prefix:
-    """Return the log ``prefix`` cut off after entry ``index`` (0 to prefix.index).  O(log n)."""
+    """Return the first ``index`` entries of a log (0 <= index <= prefix.index).  O(log n)."""
     while prefix.index > index:
         prefix = prefix.jump if prefix.jump.index >= index else prefix.parent
     return prefix

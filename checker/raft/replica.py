@@ -27,7 +27,7 @@ class Replica:
     """The log of one node, checked event by event.
 
     Only the order of the node's own events is used; ``Cluster`` does the checks between nodes.
-    ``tracked`` is true while the log is known; some violations make it unknown.
+    ``tracked`` is true while the checker knows the node's log; after some violations it does not.
 
     ``_written`` holds the node's last durable log, followed by every log that it has had in memory
     since. After a crash the node may restart with any of them, because a write can reach the disk
@@ -62,7 +62,7 @@ class Replica:
 
     @property
     def voters(self) -> tuple[str, ...]:
-        """Return the voters in force at this node."""
+        """Return the voting members, as this node currently sees them."""
         return self._electorate.voters
 
     # --- life ----------------------------------------------------------------------
@@ -309,14 +309,14 @@ class Replica:
     # --- recovery ------------------------------------------------------------------
 
     def _find_written(self, event: Booted) -> Prefix | None:
-        """Return the log that the node restarted with, if it is one of those in ``_written``."""
+        """Return the log that the node restarted with, if its disk may have held that log."""
         for prefix in self._written:
             if _is_log_of(prefix, event):
                 return prefix
         return None
 
     def _find_part(self, event: Booted) -> Prefix | None:
-        """Return the log that the node restarted with, if it is a ``_written`` log cut short."""
+        """Return the log that the node restarted with, if it is a log it wrote, minus the end."""
         for prefix in self._written:
             if 0 <= event.last_index < prefix.index:
                 part = cut(prefix, event.last_index)

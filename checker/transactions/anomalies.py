@@ -151,7 +151,7 @@ class Finding:
 
 
 def levels_broken(weakest: Sequence[str]) -> str:
-    """Describe the violated levels, such as ``repeatable-read and all stronger levels``."""
+    """Name the violated isolation levels, as in ``repeatable-read and all stronger levels``."""
     return listed([*weakest, "all stronger levels"])
 
 
@@ -174,7 +174,7 @@ def _place(cycle: Cycle, row: int) -> int:
 def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
     """Describe a cycle in one sentence.
 
-    If its only rw edge is the last one, say which read missed which write.
+    If the cycle's last step is its only rw edge, say which read missed which write.
     """
     first, *_, missed = cycle.steps
     if [step.kind for step in cycle.steps].count(RW) == 1 and missed.kind == RW:
@@ -215,8 +215,8 @@ def vanishing(
     """Yield a finding for each transaction that saw a writer's effects and then lost sight of them.
 
     For example, T1 writes x and y; T2 reads T1's x, and then an older y. Only the transactions in
-    ``rows``, those on dependency cycles, are examined. If ``known`` has a fractured read that shows
-    the same thing, its evidence is reused.
+    ``rows``, those on dependency cycles, are examined. ``known`` has the earlier findings; if a
+    fractured read among them shows the same thing, its evidence is reused.
     """
     kind, columns = "observed-transaction-vanishes", inferred.columns
     cyclic = dict.fromkeys(rows)
@@ -302,7 +302,7 @@ def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:
 
 
 class _Reads:
-    """Builds findings about single reads; ``m`` is always the index of a micro-operation."""
+    """Builds findings about single reads; the parameter ``m`` is the index of a micro-operation."""
 
     def __init__(self, inferred: Inferred, words: Words) -> None:
         self._inferred = inferred
@@ -431,7 +431,7 @@ class _Reads:
     def duplicates(self) -> Iterator[Finding]:
         """Yield findings for reads whose list has an element twice that was appended only once.
 
-        Inference marks every key with such a read as ``unordered``, so other keys are skipped.
+        Such a read always sets ``Inferred.unordered`` for its key, so only those keys are examined.
         """
         inferred, columns = self._inferred, self._columns
         if not inferred.unordered.any():

@@ -56,7 +56,7 @@ from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
 
 _EVERYTHING_MAX: Final = 5_000
-"""The most transactions for which an invalid history is checked against every consistency model.
+"""An invalid history of up to this many transactions is checked against every consistency model.
 
 In larger histories, a valid order is searched for only under the models that the user asked for.
 """
@@ -66,8 +66,8 @@ _TRIES_MIN: Final = 64
 _TRIES_MAX: Final = 1_000
 """The upper limit on attempts to guess which write each read saw, if values were written twice.
 
-Each attempt judges the whole history. A history gets ``_STEPS_MAX`` divided by its number of
-micro-operations, but at least ``_TRIES_MIN`` and at most ``_TRIES_MAX`` attempts.
+Each attempt judges the whole history, so long histories get fewer attempts: ``_STEPS_MAX`` divided
+by the number of micro-operations, kept between ``_TRIES_MIN`` and ``_TRIES_MAX``.
 """
 
 
@@ -146,7 +146,7 @@ def judge(
     budget: Budget,
     assumed: KeyAssumptions | None = None,
 ) -> Judgement:
-    """Find every anomaly of a history, and whether it can be ordered as ``models`` demand.
+    """Find every anomaly of a history, and decide which of the consistency ``models`` it meets.
 
     If a read may have seen one of several writes, it is enough that one choice of writes
     explains the history.
@@ -189,7 +189,7 @@ def judge(
         if ambiguity.is_complete and not always.isdisjoint(models):
             _, mildest = min(broken, key=lambda each: (-len(each[1]), len(each[0])))
             shown = _judged(ambiguity.resolved(mildest), kind, models, budget, assumed)
-            caveat = " (some values were written repeatedly; it fails whichever write a read saw)"
+            caveat = " (values were written repeatedly; invalid no matter which write was read)"
             return replace(
                 shown,
                 ruled_out=tuple(model for model in shown.ruled_out if model in always),
@@ -210,7 +210,7 @@ def _judged(
     *,
     explains: bool = True,
 ) -> Judgement:
-    """Judge a history as it stands, without guessing which write a read of a repeated value saw.
+    """Judge a history once; a read of a value that was written twice is not traced to a write.
 
     If ``explains`` is false, only decide which of ``models`` are ruled out, without explaining why.
     """
@@ -289,11 +289,11 @@ def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tupl
 def _weakest_without_order(
     orders: Orders, models: Iterable[str], broken: Iterable[str]
 ) -> Iterator[str]:
-    """Yield the weakest models to report as violated because no order of transactions fits them.
+    """Yield the weakest consistency models that fail because no order of transactions fits them.
 
-    Each of ``models`` that no order fits is replaced by the weakest model that it implies and that
-    no order fits either. It is skipped if a model in ``broken``, or one yielded earlier, already
-    explains its failure.
+    For example, if serializability is among ``models`` and fails, but even read atomicity fails,
+    only read atomicity is yielded. ``broken`` has the models that are already known to fail. A
+    model is skipped if it implies one of those, or one that was yielded earlier.
     """
     found = set(broken)
     for model in models:
@@ -309,7 +309,10 @@ def _weakest_without_order(
 
 
 def verdict_of(judgement: Judgement, models: Sequence[str]) -> Verdict:
-    """Turn a judgement into a verdict about ``models``, which must be full names, not aliases."""
+    """Decide from the results of ``judge`` whether the history is valid under ``models``.
+
+    The consistency models must be given by their full names, not by aliases.
+    """
     summary = _summary(judgement)
     broken = frozenset(judgement.ruled_out)
     if broken.isdisjoint(models):
@@ -330,7 +333,7 @@ def verdict_of(judgement: Judgement, models: Sequence[str]) -> Verdict:
 
 
 def _strength(kinds: Iterable[str]) -> int:
-    """Return the strength of the weakest model that these anomalies break; smaller is weaker."""
+    """Return a sort key: anomalies that break weaker consistency models get smaller keys."""
     return min(len(implied_by(model)) for kind in kinds for model in RULES_OUT[kind])
 
 

@@ -44,7 +44,7 @@ WORKLOADS: Final[Mapping[str, HistoryKind]] = MappingProxyType(
 )
 """The kind of history for each workload name.
 
-Only "rw-register" tolerates reads of values that nobody wrote, because Elle does so too.
+A read of a value that nobody wrote is an anomaly, except in "rw-register", where Elle accepts it.
 """
 
 DEFAULT_MODELS: Final = ("strict-serializable",)
@@ -64,7 +64,7 @@ class KeyAssumptions:
 
 @dataclass(frozen=True, slots=True)
 class TransactionChecker:
-    """Runs ``check`` as one of a run's checkers."""
+    """Checks a run's history of transactions against the given consistency models."""
 
     workload: str = "append"
     models: tuple[str, ...] = DEFAULT_MODELS

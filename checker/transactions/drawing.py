@@ -68,7 +68,7 @@ class _Box:
 def draw(finding: Finding, words: Words) -> Iterator[str]:
     """Yield an SVG document for each cycle of ``finding``; the output is deterministic.
 
-    A finding has two cycles if it shows that both orders of two writes are impossible.
+    A finding that rules out both orders of two writes has two cycles, one for each order.
     """
     names = {row: f"T{number}" for number, row in enumerate(finding.txns, start=1)}
     for cycle in (finding.steps, *finding.alternatives):
@@ -119,8 +119,9 @@ def _place(boxes: Mapping[int, _Box], edges: Sequence[Edge]) -> None:
     """Place the boxes on an ellipse in the order of the cycle, wide enough that no two touch.
 
     Two boxes are clear of each other only if they are a full box apart in x or in y. Diagonal
-    neighbours therefore need sqrt(2) times the distance, and the layout is stretched by that
-    factor. A cycle of only two boxes is laid out side by side and needs no stretch.
+    neighbours therefore need sqrt(2) times the distance of side-by-side ones, and the layout is
+    stretched by that factor. A cycle of only two boxes is laid out side by side and needs no
+    stretch.
     """
     import networkx as nx  # noqa: PLC0415  It takes long to import, and few runs have a cycle.
 

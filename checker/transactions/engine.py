@@ -15,7 +15,7 @@ from hearsay.checker.transactions.polygraph import kernels as polygraph_kernels
 COMPILED_FROM: Final = 200_000
 """Kernels are run compiled if they will visit at least this many array elements.
 
-For less work, plain Python is done before numba has started.
+Below that, plain Python finishes in less time than numba needs to start.
 """
 
 _PLAIN: Final = SimpleNamespace(

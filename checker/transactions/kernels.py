@@ -35,7 +35,7 @@ INTERNAL: Final = 8
 FUTURE: Final = 16
 INCOMPATIBLE: Final = 32
 DISORDERED: Final = 64
-"""A transaction's appends appear in a list in another order than it made them.
+"""A list shows the appends of one transaction in the wrong order.
 
 This and the constants above are bit flags, which say what is wrong with a micro-operation.
 """
@@ -108,8 +108,8 @@ def lost_updates(
 ) -> int:
     """Find pairs of transactions that read the same version of a key and then both wrote the key.
 
-    Store the pairs in ``one`` and ``other``, and what they read in ``slots``. Return the number of
-    pairs, including those that do not fit into the arrays.
+    ``one`` and ``other`` receive the pairs, and ``slots`` the version that each pair read. Return
+    the number of pairs, including those that do not fit into the arrays.
     """
     found = 0
     for t in range(len(offset) - 1):
@@ -158,8 +158,9 @@ def build_fans(
     """Add auxiliary nodes that fan out to a slot's targets, for each slot with several targets.
 
     A *slot* is a group in which some transactions (*sources*) must precede others (*targets*): for
-    example, the readers of a version precede those that overwrote it. Auxiliary nodes save an edge
-    for every such pair.
+    example, the readers of a version precede those that overwrote it. Direct edges would number
+    sources times targets. Routed through auxiliary nodes, which are not transactions, they number
+    only a few per transaction.
 
     A source may also be a target, and must not get a path to itself. So each slot gets two rows of
     nodes. Node j of the first row leads to target j and all later targets; node j of the second row
@@ -287,9 +288,10 @@ def link_realtime(
 ) -> tuple[int, int]:
     """Add edges from transactions that ended to those that began later, by way of auxiliary nodes.
 
-    The auxiliary nodes form a timeline. Completions with no invocation between them share one node.
-    So a path leads from A to B exactly if A ended before B began, with at most three edges per
-    transaction. Return the numbers of edges and of nodes.
+    The auxiliary nodes form a timeline, which a transaction leaves at its invocation and enters at
+    its completion. So a path leads from A to B exactly if A ended before B began. Completions with
+    no invocation between them share one node. This takes at most three edges per transaction.
+    Return the numbers of edges and of nodes.
     """
     taken = 0
     current = -1

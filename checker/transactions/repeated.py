@@ -4,8 +4,9 @@ Each such read leaves a choice. If one combination of choices explains the histo
 A correct history stays correct when reads are left out. So a partial set of choices can be tested
 with all undecided reads left out; if it fails, no extension of it needs to be tried.
 
-Example: T1, T2 and T3 each write x = 1 and y = 1, and T4 reads x -> 1 and y -> nil. All three
-choices for T4's read of x make it a fractured read, so the choices of other readers do not matter.
+Example: T1, T2 and T3 each write x = 1 and y = 1, and T4 reads x -> 1 and y -> nil. Whichever of
+the three T4 read x from, it missed that writer's y. So the history is invalid, whatever any further
+reads saw.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
 _NEAR_MAX: Final = 64
-"""Limits the writes that are considered as the source of a read, if many wrote the same value.
+"""If many writes wrote the value that a read saw, only twice this many are tried as its source.
 
-They are sorted by completion time, and this many are taken on each side of the likeliest one.
+For a register, these are the writes that completed just before and just after the read did.
 """
 
 _BEFORE_ALL: Final = -1
@@ -43,13 +44,15 @@ The key is an index into ``Ambiguity.choices``; the value is the write (a micro-
 class Ambiguity:
     """The reads of values that were written more than once, and the writes they may have seen.
 
-    Each open question "which write was it?" is a *choice*. All reads of one list share their
-    choices, because they must agree on its order. The arrays ``place``, ``read`` and ``choice``
-    have one element for each time that a read saw such a value.
+    Each open question "which write was it?" is a *choice*. For a register, each read has its own
+    choice. For a list, "who appended the second 5?" is one choice for all reads, because they must
+    agree on the order of appends. The arrays ``place``, ``read`` and ``choice`` have one element
+    for each time that a read saw such a value.
 
     Attributes:
         columns: The history.
-        writer: The micro-operation that wrote each version, if only one did.
+        writer: The micro-operation that wrote each version (a value of a key), or -1. The entries
+            of values that were written more than once do not matter.
         place: The index of the value in ``columns.seen``.
         read: The micro-operation that read the value.
         choice: The number of the choice that decides who wrote the value.
@@ -68,11 +71,11 @@ class Ambiguity:
     lists: bool
 
     def search(self, holds: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
-        """Guess which write each ambiguous read saw, such that the test ``holds`` passes.
+        """Guess which write each ambiguous read saw, so that ``holds`` accepts the guesses.
 
         ``decided`` has the guesses that are already fixed. Return them with all others added, or
-        None if no combination passes. The likeliest writes are tried first. If they fail, the first
-        guess that causes the failure is found, and each alternative for it is tried.
+        None if no combination is accepted. The likeliest writes are tried first. If that fails,
+        bisection finds the first bad guess, and each alternative for it is tried.
         """
         rest: list[tuple[int, int]] = []
         used = set(decided.values())
@@ -95,10 +98,11 @@ class Ambiguity:
         return None
 
     def _available(self, at: int, used: set[int]) -> tuple[int, ...]:
-        """Return the writes that may still be guessed for the ambiguous value ``choices[at]``.
+        """Return the writes that may be the source of a value that was read, the likeliest first.
 
-        An append appears in a list only once, so appends in ``used`` are skipped. If that leaves
-        nothing, the likeliest append is returned although it is used.
+        The candidates are ``self.choices[at]``. ``used`` has the writes already guessed as the
+        source of other values. An append appears in a list only once, so appends in ``used`` are
+        skipped. If that leaves nothing, the likeliest append is returned anyway.
         """
         writers = self.choices[at]
         return (
@@ -108,7 +112,8 @@ class Ambiguity:
     def resolved(self, decided: Decisions) -> TxnColumns:
         """Return a copy of the history in which each ambiguous read saw the write guessed for it.
 
-        Every write gets a version of its own. Reads without a guess in ``decided`` are left out.
+        Writes of equal values get distinct version numbers. Reads without a guess in ``decided``
+        are left out.
         """
         columns = self.columns
         made = np.flatnonzero(columns.f == WRITE)
@@ -145,7 +150,7 @@ class Ambiguity:
 
 
 def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Ambiguity:
-    """Return the reads that may have seen one of several writes, according to ``writes``.
+    """Find the reads of values that were written more than once, and their possible sources.
 
     Cost: O(n log n).
     """
@@ -173,8 +178,8 @@ def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, lists: bool) -> Amb
 def _appenders(columns: TxnColumns, txn_of: Int32s, nth: int, made: list[int]) -> tuple[int, ...]:
     """Return the appends that may have put the ``nth`` copy of a repeated value into a list.
 
-    ``made`` has all appends of that value, as indices of micro-operations. The result has the
-    likeliest first.
+    The argument ``made`` lists all appends of that value. Appends are indices of micro-operations;
+    the likeliest is returned first.
     """
     appends = np.array(made)
     failed_last = appends[np.argsort(columns.outcome[txn_of[appends]] == FAILED, kind="stable")]
@@ -186,7 +191,8 @@ def _writers(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) ->
     """Return the writes that a read may have seen, the likeliest first.
 
     If the reader's own transaction wrote the value earlier, that write is the only candidate.
-    Otherwise the likeliest write is the one that was completed closest to the end of the read.
+    Otherwise the likeliest write is the one that completed closest in time to the read, before or
+    after.
     """
     own = txn_of[read]
     for m in reversed(range(int(columns.offset[own]), read)):

@@ -1,7 +1,8 @@
 """Find broken session guarantees (Terry et al. 1994); a session is a process.
 
 For each process and list, the check tracks how much of the list the process has read, and where its
-own appends landed. A later transaction of that process must not fall behind either position.
+own appends landed. Later reads of that process must reach at least as far as both, and its later
+appends must land beyond both.
 
 Every violation also shows up as a cycle in the dependency graph, so transactions that lie on no
 cycle can be skipped.
@@ -22,7 +23,7 @@ _NOBODY = -1
 
 @dataclass(slots=True)
 class _Session:
-    """The positions in one list up to which one process has read and appended so far.
+    """One process's progress in one list: how far it has read, and where it last appended.
 
     ``read`` is the length of the longest list that the process read, and ``written`` the highest
     position of an element that it appended. ``read_by`` and ``written_by`` are the transactions
@@ -92,7 +93,7 @@ def _violations(
             what = f"whose append to {name} comes before that of T1"
             yield "monotonic-writes", session.written_by, what
         if place < session.read:
-            what = f"whose append to {name} lies within the part of the list that T1 had read"
+            what = f"whose append to {name} did not land after everything that T1 had read"
             yield "writes-follow-reads", session.read_by, what
     if lengths and max(lengths) > session.read:
         session.read, session.read_by = max(lengths), row

@@ -16,7 +16,7 @@ from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 _LIST_SHOWN: Final = 12
 """At most this many elements of a list are shown; earlier ones are cut off."""
 _STEPS_SHOWN: Final = 5
-"""A transaction with more than this many steps is shown with only those on the relevant keys."""
+"""A transaction with more steps than this is shown with only its steps on the anomaly's keys."""
 
 _ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 
@@ -37,7 +37,7 @@ class Words:
     def txn(self, row: int, keys: Container[int] | None = None) -> str:
         """Describe a transaction, and add its outcome if that is failed or unknown.
 
-        For a long transaction, show only the steps on ``keys``, if these are given.
+        If ``keys`` is given, a long transaction is cut down to its steps on those keys.
 
         Example: ``append x 3; read y -> [1 2]``.
         """
@@ -74,7 +74,7 @@ class Words:
         return f"read {key} -> {self.seen(m)}" if columns.outcome[row] == OK else f"read {key}"
 
     def key(self, key: int) -> str:
-        """Name a key in a sentence, where a bare number would look like a value."""
+        """Return a key's name for use in a sentence: "x", but "key 3", lest 3 look like a value."""
         name = describe_key(self._columns.keys[key])
         return f"key {name}" if name.isdecimal() else name
 
@@ -84,8 +84,8 @@ class Words:
     def seen(self, m: int, up_to: int | None = None) -> str:
         """Describe what the read with micro-operation index ``m`` saw: ``[1 2]``, ``3``, ``nil``.
 
-        ``up_to`` is the version number of a list element of interest; at most two elements after it
-        are shown. A long list also loses its beginning: ``[... 7 8 9 ...]``.
+        A list is cut off two elements after the version ``up_to``, if given. The beginning of a
+        long list is cut off, too: ``[... 7 8 9 ...]``.
         """
         columns = self._columns
         versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]].tolist()
@@ -100,11 +100,11 @@ class Words:
         return f"[{' '.join(before + shown + after)}]"
 
     def length(self, m: int) -> int:
-        """Return the length of the list that micro-operation ``m`` read (0 or 1 for a register)."""
+        """Return the length of the list that read ``m`` saw; for a register 1, or 0 for nil."""
         return int(self._columns.seen_offset[m + 1] - self._columns.seen_offset[m])
 
     def last_seen(self, m: int) -> int:
-        """Return the version that micro-operation ``m`` read; for a list, its last element.
+        """Return the number of the version that read ``m`` saw; for a list, of its last element.
 
         Return -1 if the read saw nil or an empty list.
         """
@@ -156,7 +156,7 @@ class Words:
         return [m for m in self.micro_of(row) if external[m] and columns.key[m] == key]
 
     def every_read(self, row: int, key: int) -> list[int]:
-        """Return all of transaction ``row``'s reads of ``key``, even those after its writes."""
+        """Return all reads of ``key`` in one transaction, even those that follow its own writes."""
         columns = self._columns
         return [m for m in self.micro_of(row) if columns.f[m] == READ and columns.key[m] == key]
 
@@ -204,12 +204,10 @@ class Words:
             )
         seen = [self.last_seen(m) for m in self.every_read(step.dst, step.key)]
         version = next((v for v in earlier if v in seen), earlier[-1])
-        read = ", after reading it"
-        return (
-            f"{other} wrote {self.value(later[-1])} to {key} over the {self.value(version)} "
-            f"that {one} wrote"
-            f"{read if self._has_read(step.dst, step.key, version) else _ASSUMED}"
-        )
+        old, new = self.value(version), self.value(later[-1])
+        if self._has_read(step.dst, step.key, version):
+            return f"{other} read {key} -> {old}, which {one} wrote, and overwrote it with {new}"
+        return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{_ASSUMED}"
 
     def _read_from(self, step: Step, one: str, other: str) -> str:
         written = self.writes(step.src, step.key)
@@ -249,7 +247,7 @@ class Words:
                 if version < 0:
                     return what, ""
                 if self._has_read(step.dst, step.key, version):
-                    return what, f" after reading that {self.value(version)}"
+                    return what, f" after also reading {self.value(version)}"
                 return what, f" later{_ASSUMED}"
         raise AssertionError(f"no read justifies the rw edge {step}")
 

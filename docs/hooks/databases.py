@@ -1,4 +1,4 @@
-"""An mkdocs hook that gives each database's page a recorded report and its source file."""
+"""An mkdocs hook that adds a recorded report and the test's source code to each database's page."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def report_of(history: Path) -> str:
 
 
 def on_files(files: Any, config: Any) -> Any:
-    """Add the reports to the files of the site."""
+    """Add an HTML report for each recorded database history to the files of the site."""
     for history in sorted(PAGES.glob("histories/*.jsonl.gz")):
         page = f"{history.relative_to(PAGES.parent)}.html"
         files.append(File.generated(config, page, content=report_of(history)))

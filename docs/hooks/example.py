@@ -1,4 +1,4 @@
-"""An mkdocs hook that publishes an example report, and links its screenshot in the docs to it.
+"""An mkdocs hook that publishes an example report, and makes the screenshot a link to the report.
 
 ``python docs/hooks/example.py`` renews the screenshot, ``docs/report.png``. That needs Chromium.
 """

@@ -2,7 +2,7 @@
 
 {"f": "get", "key": "x"}                     -> {"value": 3}
 {"f": "put", "key": "x", "value": 4}         -> {}
-{"f": "cas", "key": "x", "old": 4, "new": 5} -> {"value": 4}    what it held before
+{"f": "cas", "key": "x", "old": 4, "new": 5} -> {"value": 4}    the key's previous value
 """
 
 import argparse

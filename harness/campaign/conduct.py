@@ -44,7 +44,7 @@ class Workers(Protocol):
 
     @property
     def count(self) -> int:
-        """Return the number of items that can be performed in parallel."""
+        """Return the number of jobs (such as runs or shrinks) that can be executed in parallel."""
 
     def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
         """Run the work items on the workers, and yield (item, result) as each one finishes.
@@ -64,7 +64,7 @@ class CampaignWatcher(Protocol):
 def open_campaign(
     store: Path, file: Path, spec: Spec, text: str, *, fresh: bool
 ) -> tuple[CampaignDirectory, CampaignRecord]:
-    """Open an unfinished campaign with the same file text and git commit, or create a new one.
+    """Open an unfinished campaign if its file and the git commit are unchanged, or create one.
 
     If ``fresh`` is set, always create a new one.
 
@@ -102,7 +102,7 @@ class Conductor:
         workers: Workers,
         watcher: CampaignWatcher,
     ) -> None:
-        """Read the existing records; raise ``BadInput`` if they are malformed."""
+        """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
         self.tasks = tasks_of(record.spec, record.first_fresh)
         self.findings = directory.read_findings()
@@ -113,7 +113,7 @@ class Conductor:
         self._before = self.findings.seconds / workers.count
         self._skipped = False
         self._slowest = {True: 0.0, False: 0.0}
-        """The longest duration of a run so far, in seconds, keyed by ``Task.live``."""
+        """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
         for ran in self.findings.ran.values():
             self._time(ran)
 
@@ -123,7 +123,7 @@ class Conductor:
         return self._before + self._clock.now() / 1e9
 
     def conduct(self) -> Ending:
-        """Perform all items that there is time for.
+        """Run the canary, make the runs and examine the failures, as far as time allows.
 
         Raises:
             EnvironmentFailure: Records cannot be written, or no workers are left.
@@ -164,7 +164,7 @@ class Conductor:
         """Yield a work item for each waiting run that still fits into the campaign's time.
 
         Time is reserved for shrinking and repeating failures, and that reserve grows as failures
-        are found. So each run is considered only when a worker asks for it.
+        are found. So this is lazy: whether a run fits is decided only when a worker is free.
         """
         for task in waiting:
             if self._fits(self._expected(Run(task=task)) + self._kept_back()):
@@ -227,7 +227,7 @@ class Conductor:
 
 
 def sweep(store: Path, campaign: str, findings: Findings) -> int:
-    """Delete the campaign's stored runs that its results do not mention; return how many.
+    """Delete the stored runs of a campaign that ``findings`` does not mention; return how many.
 
     These runs were interrupted, or are duplicates.  Call this only when no worker is running.
     """

@@ -1,7 +1,7 @@
-"""Use a Dask cluster to perform the items of a campaign (needs the extra ``dask``).
+"""Execute a campaign's jobs, such as runs, on a Dask cluster (needs the extra ``dask``).
 
-Dask decides where an item is performed, and repeats it elsewhere if a worker is lost.  Workers
-must see the run store under the same path, and must have the same code.
+Dask decides where a job is executed, and repeats it elsewhere if a worker is lost. Workers must see
+the run store under the same path, and must have the same code.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""Group failed runs by their likely cause.  Pure.
+"""Group failed runs by their likely cause. This module does no I/O.
 
-A run joins a group if it has the same finding (checker and kind of anomaly), and if it suffered
-every kind of fault that is needed to make the group's first member fail.  Only shrinking shows
-which faults are needed, so the simplest run of each group is shrunk.  A run that fits no group
-starts a new one.
+The simplest run of each group is shrunk, which shows the kinds of faults that its failure needs.
+Another run joins the group if it suffered all those kinds, and if it has the same finding (checker
+and kind of anomaly). A run that fits no group starts a new one.
 """
 
 from __future__ import annotations
@@ -20,7 +19,8 @@ class Signature:
     """The way in which a run failed, and the faults that made it fail.
 
     Attributes:
-        finding: "checker: kind", or the verdict and its cause if no violation was proven.
+        finding: The checker and the kind of anomaly, as "checker: kind"; or the verdict and its
+            cause if no violation was proven.
         shape: The kinds of faults that are enough to reproduce the failure, in order of time;
             ``None`` if that is unknown.
     """
@@ -72,8 +72,8 @@ class Group:
     def takes(self, failure: Ran) -> bool:
         """Return whether a failed run with this group's kind of anomaly belongs to the group.
 
-        Shrinking the first member shows which kinds of faults cause its failure. The run belongs
-        here if it suffered all of them. Until that member has been shrunk, every run is accepted.
+        Shrinking the group's first run shows which kinds of faults cause its failure. Another run
+        belongs here if it suffered all those kinds. Before that shrinking, every run is accepted.
         """
         if not self.proven or self.shrunk is None:
             return True
@@ -104,8 +104,8 @@ def grouped(findings: Findings) -> list[Group]:
 def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
     """Return the failed runs to shrink next, at most one for each checker and kind of anomaly.
 
-    The result of shrinking one run decides whether others with the same anomaly still need to be
-    shrunk.
+    Shrinking one run shows which faults it needs. Other runs with the same anomaly and those faults
+    then join its group, and need not be shrunk.
     """
     proven = [group for group in groups if group.proven]
     room = groups_max - sum(group.shrunk is not None for group in proven)
@@ -119,9 +119,10 @@ def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
 def to_run_again(
     groups: Iterable[Group], tasks: Mapping[int, Task], reruns: int
 ) -> list[tuple[Ran, int]]:
-    """Return the repetitions of failed runs that are still due, as (run, attempt number).
+    """Return the repetitions of failed runs that have yet to be made, as (run, attempt number).
 
-    Only the first live run of each group is repeated. A simulated run would give the same result.
+    In each group of similar failures, only the first live run is repeated, ``reruns`` times. A
+    simulated run would give the same result.
     """
     chosen: list[tuple[Ran, int]] = []
     for group in groups:

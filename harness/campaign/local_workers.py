@@ -1,4 +1,4 @@
-"""Perform the items of a campaign in processes on this machine."""
+"""Execute a campaign's jobs, such as runs, in processes on this machine."""
 
 from __future__ import annotations
 

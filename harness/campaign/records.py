@@ -37,7 +37,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         sentence: The verdict as a sentence.
         found: "checker: kind" for each kind of anomaly, in the order in which they appeared.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
-        run: The run's name below the store, or empty if the run was not kept.
+        run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
     """
 
@@ -59,7 +59,7 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
 
 
 class RanAgain(Struct, frozen=True, kw_only=True, tag=True):
-    """The result of repeating a task that failed; ``attempt`` counts from 1."""
+    """The result of repeating a campaign's failed run; ``attempt`` counts from 1."""
 
     task: int
     attempt: int
@@ -79,7 +79,7 @@ class Shrunk(Struct, frozen=True, kw_only=True, tag=True):
     Attributes:
         shape: The kinds of faults that the failure needs, in order of time.
         story: The steps of the shrunk run in words.
-        run: The shrunk run's name below the store, or empty.
+        run: The shrunk run's path relative to the run store, or empty.
         problem: The reason why there is no shrunk run, or empty.
     """
 
@@ -150,7 +150,7 @@ class Findings:
     _known: set[tuple[str, int, int]] = field(default_factory=set)
 
     def add(self, record: Record) -> bool:
-        """Add a record unless there is one for the same item; return whether it was added."""
+        """Add a job's result unless that job already has one; return whether it was added."""
         if record.key in self._known:
             return False
         self._known.add(record.key)
@@ -177,7 +177,7 @@ class Findings:
 
     @property
     def seconds(self) -> float:
-        """Return the sum of the durations of all recorded items, in seconds."""
+        """Return the seconds spent so far on runs, repetitions, shrinking and the canary."""
         canary = [] if self.canary is None else [self.canary.seconds]
         again = (one.seconds for attempts in self.again.values() for one in attempts)
         ran = (one.seconds for one in self.ran.values())
@@ -188,7 +188,7 @@ class CampaignDirectory:
     """The files of one campaign, locked: only one process at a time can conduct it."""
 
     def __init__(self, path: Path) -> None:
-        """Lock the directory ``path``, which exists.
+        """Lock the existing directory ``path``.
 
         Raises:
             InUse: Another process conducts this campaign.

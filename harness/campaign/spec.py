@@ -95,7 +95,7 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
             some of the time is reserved for looking into failures. ``None`` means no limit.
         task_seconds: The time limit of one run and its checks; a run that takes longer is killed.
         check_seconds: The time limit of the checks of one run.
-        shrink_seconds: CPU time for shrinking one failure of each group.
+        shrink_seconds: CPU time for shrinking one run from each group of similar failures.
         groups: At most this many groups are shrunk.
         reruns: The number of times that a failing live run is repeated, to see how often it fails.
     """
@@ -150,12 +150,13 @@ def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
     """Return all runs in the order in which to make them.
 
     Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
-    interleaved, so that all unfinished ones get the same share of the time. Within a set, every
+    interleaved, so that all unfinished sets get the same share of the time. Within a set, every
     combination of options gets its first seed before any gets its second. So a campaign that runs
     out of time has tried as many combinations as possible.
 
     Args:
-        first_fresh: The first seed for a matrix that asks for fresh seeds.
+        first_fresh: The first seed for a matrix that asks for fresh seeds, which differ from one
+            campaign to the next.
     """
     places: list[tuple[float, int, Task]] = []
     for number, matrix in enumerate(spec.matrix):

@@ -50,14 +50,14 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
 
     Attributes:
         signature: The way in which they failed, in words.
-        finding: "checker: kind".
+        finding: The checker and the kind of anomaly, as "checker: kind".
         shape: The kinds of faults that are enough to reproduce the failure, in order of time;
             ``None`` if that is unknown.
         size: The number of failures; ``members`` lists some of them.
         failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
             same way ``failed_again`` times.
         story: The first steps of the shrunk run.
-        shrunk_run: The shrunk run's name below the store, or empty.
+        shrunk_run: The shrunk run's path relative to the run store, or empty.
         not_shrunk: The reason why there is no shrunk run, or empty.
     """
 
@@ -170,7 +170,7 @@ def _code(
     """Return the exit code of the campaign: the worst code of all its runs.
 
     A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
-    valid if it planned live runs and made none, or likewise simulated runs.
+    valid if it made none of its planned live runs, or none of its planned simulated runs.
     """
     codes = [ran.code for ran in findings.ran.values()]
     if ending is Ending.INTERRUPTED or _missed(table):

@@ -38,7 +38,7 @@ from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 
 CANARY_RUNS_MAX: Final = 50
 SIMILAR_RUNS_MAX: Final = 10
-"""A live failure is shrunk in simulation; at most this many runs try to reproduce it there."""
+"""To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):
@@ -228,7 +228,7 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
         why = (
             f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
             if item.task.live
-            else "a repeated run did not fail in the same way, so it is not deterministic"
+            else "the run did not fail in the same way when repeated, so it is not deterministic"
         )
         return failed(item, why, _seconds(clock))
     regression = shrunk(plan, lambda: _judging(place), lambda: spent() or is_late())
@@ -246,7 +246,7 @@ def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
 
 
 def _plan_from_live_run(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
-    """Return up to ``SIMILAR_RUNS_MAX`` simulation plans that approximate the failed live run."""
+    """Return up to ``SIMILAR_RUNS_MAX`` simulation plans like the live run ``item.run``."""
     run = RunDirectory(Path(place.store) / item.run)
     return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 

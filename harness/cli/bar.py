@@ -27,6 +27,6 @@ class ProgressBar:
         self.progress.advance(self._task, size)
 
     def judging(self, operations: int) -> None:
-        """Show a pulsing bar instead, since the time needed for judging is unknown."""
+        """Replace the progress bar by a pulsing one, since the time for judging is unknown."""
         self.progress.update(self._task, visible=False)
         self.progress.add_task(f"judging {operations:,} operations", total=None)

@@ -152,7 +152,7 @@ UnderOption = Annotated[
     float | None,
     typer.Option(
         metavar="GIB",
-        help="Stop pruning when all runs together take less than this.",
+        help="Stop pruning when all runs together take less than this many GiB of disk.",
     ),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
@@ -178,8 +178,8 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
 
     Args:
         live: True if the command makes live runs. Only then do options have defaults: a simulated
-            run draws missing options from its seed. Simulated runs also lack the options that only
-            live runs have.
+            run draws missing options from its seed. If false, ``--seed`` and the live-only options
+            are left out.
     """
 
     def wrap(command: Command) -> Command:

@@ -19,7 +19,7 @@ def list_bugs(console: Console) -> ExitCode:
 
 
 def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
-    """Return (text, rich style) for printing ``verdict``, which ``said`` sums up in one line.
+    """Return (text, rich style) for printing ``verdict``; ``said`` is its one-line summary.
 
     A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
     says what triggers the bug, and has the colour of an inconclusive verdict.
@@ -30,7 +30,7 @@ def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
 
 
 def unseen(bug: str, where: str = "this run") -> str:
-    """Return a message that a planted bug was not detected, and what triggers the bug.
+    """Return a message that says that a planted bug went undetected, and what triggers it.
 
     ``where`` names the runs that missed it, such as "any of these runs".
     """

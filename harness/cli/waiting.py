@@ -14,7 +14,7 @@ PATIENCE_S: Final = 1.0
 
 
 class Waiting(Protocol):
-    """A listener that is told how far reading and judging have come."""
+    """A listener that is told the progress of reading and judging a history file."""
 
     def read(self, size: int) -> None:
         """Note that ``size`` more bytes of the file were read."""

@@ -97,8 +97,8 @@ def failure_lines(
 ) -> list[str]:
     """Summarize the first violation (rule, time, nodes, proof) in about ``rows_max`` rows.
 
-    ``others`` is the command to suggest for the full explanation.  If the verdict is not invalid,
-    return the lines of ``explanation_lines`` instead.
+    The summary may end by suggesting the command ``others``, which prints everything.  If the
+    verdict is not invalid, return the lines of ``explanation_lines`` instead.
     """
     whole = combine(verdicts.values())
     if not isinstance(whole, Invalid):
@@ -205,7 +205,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
 
 
 def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
-    """Leave out the middle of long details: proofs and tracebacks end with their conclusion."""
+    """Leave out the middle of long details; keep the end, where a proof or traceback concludes."""
     half = shown_max // 2
     left_out = len(details) - 2 * half
     if left_out <= 1:

@@ -13,7 +13,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 def disconnection(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
-    """Describe the first node that is silent or cannot hear a peer; ``None`` if there is none."""
+    """Describe the first node that gave no status or cannot hear a peer, or return ``None``."""
     for node in nodes:
         status = statuses.get(node)
         if status is None:

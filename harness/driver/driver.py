@@ -5,9 +5,9 @@ perform the same effects.
 
 Laws:
 
-1.  An invocation is journaled before it is dispatched and never dated too late; a
-    completion is never dated too early.  So a recorded interval contains the real one.
-2.  Completions are taken (``completed``) before new calls are made (``poll``).
+1.  A call is journaled before it is sent.  Its recorded start is never later, and its recorded
+    end never earlier, than the real one.
+2.  The caller reports completions (``completed``) before it asks for new calls (``poll``).
 3.  A process has at most one call in flight.  Each of the ``concurrency`` workers acts as one
     process at a time.  It retires its process p after an indeterminate call, or after
     ``reconnect_ops`` ok or failed calls.  It then becomes process p + ``concurrency``, with a fresh
@@ -16,9 +16,9 @@ Laws:
     what it returns later is ignored.
 5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
     the calls in flight end, ``HealCluster`` is done, connectivity is probed, some call
-    succeeds, every worker makes its final reads, the cluster settles.  Healing,
-    probing and recovery together take at most ``recovery_max``, the final reads
-    ``final_max`` (and the time-out of those in flight), settling ``settle_max``.
+    succeeds, every worker makes its final reads, the cluster settles.  ``recovery_max`` limits the
+    time from healing to that first success.  Final reads are started for at most ``final_max``,
+    and may then finish or time out.  Settling takes at most ``settle_max``.
 6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
     in these two cases no further call is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
@@ -29,9 +29,9 @@ Laws:
 
 Effects must be performed in order.  ``Inject``, ``Undo``, ``HealCluster``,
 ``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
-queue.  After any input, and at the latest at the time of ``WaitUntil``, report what has
-completed and ``poll``.  Times are read from one monotonic clock that starts with the run,
-before the driver is called.
+queue.  After any input, and at the latest at the time of ``WaitUntil``, the caller must report
+all completed calls and then call ``poll``.  Before each input it reads the time from one monotonic
+clock, which starts with the run.
 """
 
 from __future__ import annotations
@@ -90,13 +90,13 @@ RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between attempts, after healing, to reach all nodes and to get a call answered."""
 
 PATIENCE: Final = Nanos(20_000_000_000)
-"""The default time limit for each of: recovery, the final reads, and settling."""
+"""The default for the limits ``recovery_max``, ``final_max`` and ``settle_max`` of a run."""
 
 ANSWER_MARGIN: Final = Nanos(5_000_000_000)
-"""Extra time after the deadline of ``AwaitSettled``, for one last check and its result."""
+"""Extra time after the deadline of ``AwaitSettled``, to ask once more whether the nodes agree."""
 
 LATE_MAX: Final = Nanos(2_000_000_000)
-"""A fault without a duration is skipped if it is at least this many ns behind its schedule."""
+"""An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
 
 CALLS_REMEMBERED: Final = 10_000
 """The number of recent calls that the driver keeps, to derive the final reads from them."""
@@ -112,7 +112,7 @@ class DriverOptions:
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
-        recovery_max: Limit from the beginning of healing to the first success.
+        recovery_max: Limit from the beginning of healing to the first successful call.
         final_max: Limit for the final reads.
         settle_max: Limit for waiting until all nodes agree.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
@@ -273,7 +273,7 @@ class Driver:
     def undone(
         self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
     ) -> tuple[Effect, ...]:
-        """Record that a fault was undone; ``effect`` says if the fault had any effect, if known."""
+        """Record that a fault was undone; ``effect`` is whether it did anything, or ``None``."""
         self._fault_told(now)
         self._fault_ended(fault, evidence, effect)
         return self._taken()
@@ -300,7 +300,7 @@ class Driver:
     def settled(
         self, settled: bool, detail: str, now: Nanos, waits: tuple[Wait, ...] = ()
     ) -> tuple[Effect, ...]:
-        """Note whether the nodes agreed in time; see ``hearsay.histories.cluster.event.Settled``.
+        """Record whether the nodes agreed on leader and log by the deadline (event ``Settled``).
 
         After an interrupt nothing is recorded: the nodes had too little time to agree.
         """
@@ -446,7 +446,7 @@ class Driver:
     # --- faults ------------------------------------------------------------------
 
     def _undo_and_inject(self) -> None:
-        """Ask for the next due ``Undo``, or else ``Inject``, unless one is in progress (law 8)."""
+        """Add an ``Undo`` or else an ``Inject`` effect if one is due and none is in progress."""
         while not self._fault_pending:
             if self._undo_due and self._undo_due[0][0] <= self._now:
                 self._effects.append(Undo(heapq.heappop(self._undo_due)[1]))
@@ -495,7 +495,7 @@ class Driver:
     def _try_one_call(self) -> None:
         """Test for recovery by sending one of the final reads, at most once per ``RETRY_INTERVAL``.
 
-        The generator is not advanced, so the read is still made in the final phase.
+        The generator is not advanced, so the final phase makes this read again.
         """
         if self._now < self._ask_at:
             return
@@ -518,7 +518,7 @@ class Driver:
             context = Context(self._now, tuple(self._free), self._options.concurrency)
             step, after = self._generator.next(context)
             if isinstance(step, Invoke) and step.process not in self._free:
-                raise ValueError(f"process {step.process} is not free to call")  # noqa: TRY301
+                raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
         except Exception as error:  # noqa: BLE001  # Faults must be healed all the same.
             self._abandon(f"the generator raised {error!r}")
             return EXHAUSTED, self._generator
@@ -555,7 +555,7 @@ class Driver:
             self._abandon(f"the generator raised {error!r}")
 
     def _has_served(self, process: ProcessId) -> bool:
-        """Count a completed call; return true for every ``reconnect_ops`` calls of its worker."""
+        """Count a completed call; return whether its worker is now due to reconnect."""
         if not self._options.reconnect_ops:
             return False
         worker = process % self._options.concurrency

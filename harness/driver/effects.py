@@ -31,7 +31,7 @@ class OpenClient:
 
 @dataclass(frozen=True, slots=True)
 class CloseClient:
-    """Close the client of a retired process, and abandon any call that it has in flight."""
+    """Close the client of a process that makes no more calls, abandoning any call in flight."""
 
     process: ProcessId
 
@@ -80,7 +80,7 @@ class AwaitSettled:
 
 @dataclass(frozen=True, slots=True)
 class WaitUntil:
-    """Call ``Driver.poll`` at ``time``, unless the driver has to be told something sooner."""
+    """Call ``Driver.poll`` at ``time`` at the latest; any earlier input also calls for a poll."""
 
     time: Nanos
 

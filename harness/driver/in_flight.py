@@ -35,11 +35,11 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
 
     @property
     def next_deadline(self) -> Nanos | None:
-        """Return the earliest queued deadline, if any; its call may have returned already."""
+        """Return the earliest stored deadline, if any; its call may have completed already."""
         return self._deadlines[0][1].deadline if self._deadlines else None
 
     def overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
-        """Yield the calls whose deadline has passed; forget the deadlines of returned calls."""
+        """Yield the calls whose deadline has passed; forget the deadlines of completed calls."""
         while self._deadlines:
             process, waiting = self._deadlines[0]
             is_open = self.get(process) is waiting

@@ -85,7 +85,7 @@ class NemesisSteps:
             self._obey(told)
 
     async def _undo(self, number: int) -> None:
-        """Undo one fault; tell the driver what the fault did, or why it could not be undone."""
+        """Undo one fault; tell the driver what effect it has had, or why undoing failed."""
         if number not in self._injected:
             return
         try:
@@ -109,5 +109,5 @@ class NemesisSteps:
 
 
 def _told(error: BaseException) -> str:
-    """Return the message of ``error``, or "it took too long" if it is empty, as for a timeout."""
+    """Return the message of ``error``; a timeout has none, so fall back on "it took too long"."""
     return str(error) or "it took too long"

@@ -122,7 +122,7 @@ def node_names(config: RunOptions) -> tuple[names.NodeId, ...]:
 
 
 def scheduled(config: RunOptions) -> RunOptions:
-    """Return ``config`` with ``faults`` set to the kinds in its schedule file, if it has one.
+    """Return ``config`` with the kinds of faults taken from the file ``config.schedule``, if any.
 
     The run is also lengthened if it would end before that schedule does.
 

@@ -14,7 +14,7 @@ Statuses = Mapping[NodeId, Status]
 
 
 def waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, ...]:
-    """Return every reason why a node is not at rest, as ``agreement.disagreement`` defines it.
+    """Return what each node still waits for before the cluster is settled.
 
     ``statuses`` were all taken at one moment; nodes that did not answer are missing.
     """

@@ -1,7 +1,7 @@
 """Measure how many simulated runs it takes to catch each bug of the zoo, and what catches it.
 
-Three of every four runs have the faults that trigger the bug according to the catalogue, as if
-somebody suspected such a bug. The fourth is drawn without that knowledge.
+Three of every four runs have the faults that the zoo lists as triggers of the bug, as if somebody
+suspected such a bug. The fourth is drawn without that knowledge.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class HuntSummary:
     """The results of all hunts for one bug.
 
     ``runs``, ``virtual_s`` and ``seconds`` are medians over all hunts. A hunt that missed the bug
-    counts with what it had spent when it gave up.
+    contributes the runs and time that it used before giving up.
     """
 
     bug: str
@@ -106,8 +106,8 @@ class HuntSummary:
     def disappoints(self) -> bool:
         """Return whether the hunts did worse than expected.
 
-        The control group (correct nodes) does so if any run was invalid. A bug that random runs
-        should find does so if more than half of its hunts missed it.
+        With correct nodes, that means that some run was invalid. With a bug that random runs should
+        find, it means that more than half of the hunts missed the bug.
         """
         if self.bug == CORRECT:
             return self.caught > 0
@@ -170,8 +170,8 @@ def _in_turn(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
 def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
     """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
-    If ``guided`` is true, the plan favours the circumstances that trigger the bug. Correct nodes
-    get the circumstances of some bug from the catalogue, chosen by the seed.
+    If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
+    nodes, the seed picks a bug of the zoo whose triggers are used instead.
     """
     suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
     bug = None if mutant is None else mutant.name
@@ -193,7 +193,7 @@ def anomalies(verdicts: dict[str, Verdict]) -> tuple[str, ...]:
 
 
 def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
-    """Group hunts by bug, in the order of the catalogue; hunts on correct nodes come last."""
+    """Group hunts by bug, in the zoo's order; hunts on correct nodes come last."""
     by_bug: dict[str, list[Hunt]] = {}
     for one in hunts:
         by_bug.setdefault(one.bug, []).append(one)

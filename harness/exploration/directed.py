@@ -1,4 +1,4 @@
-"""Check a directed schedule's node traces, its answers to clients, and the claims it states.
+"""Check a directed schedule's node traces, its answers to clients, and the script's assertions.
 
 This is for small histories only: linearizability is checked by trying all orders.
 """
@@ -191,7 +191,7 @@ def is_linearizable(history: list[DirectedOperation]) -> bool:
 def _executed(image: bytes, operation: DirectedOperation) -> bytes | None:
     """Apply ``operation`` to the serialized state ``image``, and return the new state.
 
-    Return ``None`` if the result differs from the answer that the client got.
+    Return ``None`` if this gives another answer than the one that the client got.
     """
     machine = StateMachine(Rules())
     machine.restore(image)

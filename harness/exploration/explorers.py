@@ -46,7 +46,7 @@ STREAMS: Final = (
 )
 """The names of all random streams of a simulated run."""
 MACHINERY: Final = ("node", "network", "disk", "clock")
-"""Fields of ``WorldOptions`` that must be replaced together.
+"""Fields of ``WorldOptions`` that must be replaced together when a plan is mutated.
 
 They are drawn to fit each other: time-outs fit links and disks, batch sizes fit links, and leases
 fit the drift of clocks.
@@ -62,10 +62,10 @@ class Trial:
 
 
 class Explorer(ABC):
-    """Chooses the plan for each seed.
+    """A strategy that chooses the plan for each seed.
 
-    An explorer learns from its runs in batches of ``generation`` runs; ``None`` means that it never
-    learns.  Within a generation the order of the runs does not matter.
+    An explorer learns from finished runs in batches. ``generation`` is the batch size, or ``None``
+    if it never learns. Within a batch, the order of the runs does not matter.
     """
 
     generation: ClassVar[int | None] = None
@@ -136,14 +136,14 @@ class PrioritySearch(Explorer):
 
 @dataclass(frozen=True, slots=True)
 class _Member:
-    """A plan kept for mutation; ``found`` has some of the abstract states that it discovered."""
+    """A plan kept as a basis for new plans; ``found`` has some abstract states it reached first."""
 
     plan: Plan
     found: tuple[int, ...]
 
 
 class CoverageSearch(Explorer):
-    """Mutates plans that reached states that no earlier run had visited.
+    """Makes new plans by randomly changing (mutating) plans that discovered new abstract states.
 
     This is greybox fuzzing (AFL) with plans as inputs and abstract states in place of branches. A
     plan is more likely to be mutated if other runs rarely visit the states that it discovered. The
@@ -157,7 +157,7 @@ class CoverageSearch(Explorer):
     CORPUS_MAX: Final = 64
     """At most this many plans per cluster size are kept as candidates for mutation."""
     FOUND_MAX: Final = 64
-    """A kept plan remembers at most this many of the abstract states that it discovered."""
+    """The search remembers at most this many of the abstract states that one plan discovered."""
 
     def __init__(self, fresh: Fresh) -> None:
         super().__init__(fresh)
@@ -192,7 +192,7 @@ class CoverageSearch(Explorer):
 
 
 def explorer_of(name: str) -> type[Explorer]:
-    """Return the explorer with this name.
+    """Return the search strategy that ``--explore`` selects by this name.
 
     Raises:
         BadInput: There is none.
@@ -211,9 +211,10 @@ EXPLORERS: Final[dict[str, type[Explorer]]] = {
 
 
 def _descendant(plan: Plan, seed: int) -> Plan:
-    """Return a copy of ``plan`` that is labelled with ``seed`` but still gives the same run.
+    """Return a copy of ``plan`` that has the seed ``seed``, yet gives exactly the same run.
 
-    A run's random streams normally derive from its seed, so they are pinned to their old seeds.
+    A mutated plan needs its own seed, because runs are identified by seed. That seed would normally
+    change every random choice, so each random stream is told to keep its old one.
     """
     config = plan.config
     reseeded = {name: config.reseeded.get(name, config.seed) for name in STREAMS}
@@ -221,10 +222,10 @@ def _descendant(plan: Plan, seed: int) -> Plan:
 
 
 def _mutated(rng: random.Random, plan: Plan, other: Plan, fresh: Plan) -> Plan:
-    """Make one change to a plan.
+    """Return ``plan`` with one random change.
 
-    Usually the faults change, with ``other`` as a source of new ones.  Otherwise one random stream,
-    one part of the world or one client option is taken from ``fresh``.
+    Usually the faults change, with ``other`` as a source of new ones. Otherwise a seed, a part of
+    the world or a client option is copied from ``fresh``, a newly drawn plan.
     """
     match rng.random():
         case chance if chance < 0.65:
@@ -249,7 +250,7 @@ def _reseeded(rng: random.Random, plan: Plan, fresh: Plan) -> Plan:
 
 
 def _suitable(schedule: Schedule, config: RunOptions) -> Schedule:
-    """Return ``schedule``, without lease-breaking clock faults if ``config`` uses lease reads."""
+    """Return ``schedule``; if the run uses lease reads, drop the clock faults that break leases."""
     kept = [step for step in schedule.steps if _suits(step.fault, config)]
     return structs.replace(schedule, steps=tuple(kept))
 

@@ -49,14 +49,14 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSFER: ("transfer-leadership",),
     Need.RETRIES: ("weather", "slow", "kill"),
 }
-"""Maps each ``Need`` (a condition that triggers bugs) to the kinds of faults that cause it."""
+"""Maps each ``Need`` (a circumstance that triggers bugs) to the kinds of faults that cause it."""
 ENTRIES_BYTES_MAX: Final = 1_000
 """A limit on the bytes in a batch of entries, so low that a few seconds of writes exceed it."""
 QUIET_HZ: Final = 5.0
-"""Calls per second in a quiet run.
+"""Calls per second in runs that hunt for bugs that show only when clients are mostly idle.
 
-Most log entries then come from elections and membership changes. A wrong entry also stays visible
-for longer, since it takes a new write to overwrite it.
+Most log entries then come from elections and membership changes. An entry that a node wrongly keeps
+also stays visible for longer, since it takes a new write to overwrite it.
 """
 OVERLAPPING: Final = 3
 """The limit on simultaneous faults when a bug needs overlapping faults."""
@@ -79,7 +79,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
     Need.RETRIES: {"retries": "exactly-once"},
     Need.EMPTY: {"empty-percent": 30},
 }
-"""Maps a ``Need`` (a circumstance that triggers bugs) to workload and client options causing it."""
+"""Maps each trigger of bugs (``Need``) to the workload and client options that bring it about."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,8 +87,8 @@ class Draft:
     """The settings of a simulated run as drawn from its seed, before its faults are planned.
 
     Attributes:
-        rare: The probability that something unusual, such as a long delay, happens to a message or
-            when a node starts.
+        rare: The probability of something unusual, such as a long delay, for each message and each
+            start of a node.
         forwarding: True if clients let any node forward their writes to the leader.
         at_once: The number of faults that may be active at the same time.
     """
@@ -105,7 +105,7 @@ class Draft:
 
 
 def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
-    """Adjust the settings of a run so that ``needs``, the triggers of a suspected bug, are likely.
+    """Adjust a run's settings so that the triggers of a suspected bug (``needs``) are likely.
 
     The resulting run is short and eventful: the cluster and its time-outs are small, and faults
     last about as long as elections.
@@ -238,7 +238,7 @@ def _drifting(rng: random.Random, draft: Draft) -> Draft:
 
 
 def _flapping(rng: random.Random, draft: Draft) -> Draft:
-    """Let faults follow each other at about the pace of elections, under a high rate of calls."""
+    """Change a run's settings so that faults come about as fast as elections, under heavy load."""
     unit = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
@@ -287,7 +287,7 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
 
 
 def coarse(draft: Draft) -> Draft:
-    """Change a run's settings so that nodes allow for a huge clock drift, and clocks reach it.
+    """Set nodes to tolerate a huge clock drift, and let clocks drift up to that limit.
 
     This exposes leases whose safety margin for clock drift is too small.
     """
@@ -302,7 +302,7 @@ def coarse(draft: Draft) -> Draft:
 
 
 def compacting(rng: random.Random) -> Settings:
-    """Pick random snapshot settings, so small that logs are compacted all the time."""
+    """Pick random snapshot settings that make nodes compact their logs all the time."""
     return {
         "snapshot_entries_max": rng.choice((1, 3, 10, 100)),
         "log_keep": rng.choice((0, 1, 5, 50)),

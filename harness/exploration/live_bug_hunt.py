@@ -19,17 +19,17 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 
 NOT_LIVE: Final[Mapping[Need, str]] = {
-    Need.PEACE: "only causes delays, and live runs are too noisy to check time limits",
-    Need.DELAY: "needs message delays as long as an election",
-    Need.STRAGGLING: "needs messages that are delayed for several elections",
+    Need.PEACE: "needs checks of time limits, and the timing of live runs is too noisy for that",
+    Need.DELAY: "needs messages delayed for a whole election",
+    Need.STRAGGLING: "needs messages delayed for several elections",
     Need.COMPACTION: "needs more frequent snapshots than live nodes take",
     Need.SMALL_BATCHES: "needs smaller batches of entries than live nodes send",
-    Need.OVERLOAD: "needs lower limits on bytes of entries than live nodes have",
+    Need.OVERLOAD: "needs lower size limits for batches and backlogs than live nodes have",
     Need.CHAINS: "needs longer chains of sync sources than live nodes form",
-    Need.CLOCK_DRIFT: "needs clocks that drift apart from the beginning",
-    Need.GATEWAY: "needs clients that use the gateway",
+    Need.CLOCK_DRIFT: "needs clocks that drift throughout the run",
+    Need.GATEWAY: "needs clients that let followers forward their requests",
 }
-"""Maps each ``Need`` (trigger of bugs) that live runs cannot provide to the reason.
+"""The reasons why some bugs cannot be hunted in live runs, keyed by the bug's trigger (``Need``).
 
 Each reason is printed after the name of a bug.
 """

@@ -27,7 +27,10 @@ from hearsay.nemesis.fault import kind_of
 
 _CANDIDATES: Final = 32
 _AFTERMATH_NS: Final = SECOND
-"""States up to this long after a fault's end are credited to the fault: recovery reveals bugs."""
+"""The time after a fault's end during which abstract states still count as reached by that fault.
+
+Many bugs show only while the cluster recovers.
+"""
 
 
 class LiveExplorer:

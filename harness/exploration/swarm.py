@@ -48,18 +48,18 @@ from hearsay.workloads.options import Setting
 ELECTIONS_MS: Final = (100, 100, 200, 300, 500, 1000, 1000, 2000)
 """Values for the shortest election time-out, in milliseconds.
 
-Small values allow many elections in a second, and faults as brief as one election.
+Small values allow many elections in a second.
 """
 BRISK_BELOW_MS: Final = 300
 """Runs whose election time-out is below this many milliseconds get a shorter duration.
 
-Such runs pack more elections into each virtual second, which also makes it costlier to simulate.
+Such runs pack more elections into each virtual second, so each second costs more to simulate.
 """
 _UNSAFE_FOR_LEASES: Final = frozenset(
     kind for kind, known in FAULT_KINDS.items() if known.unsafe_for_leases
 )
 CALLS_WANTED: Final = 75
-"""The number of calls that must fit into the fault-free time of a run.
+"""A run is lengthened until its fault-free time suffices for this many calls.
 
 This is 1.5 times the minimum below which ``VacuityChecker`` makes a run inconclusive.
 """
@@ -150,16 +150,16 @@ def _world(config: RunOptions, draft: Draft) -> WorldOptions:
 
 
 def refitted(plan: Plan) -> Plan:
-    """Make batch limits and client time-outs fit again after a plan was changed at random."""
+    """Adjust a mutated plan's batch limits and client time-out to its network, disks and load."""
     config, world = _fitted(plan.config, plan.world)
     return replace(plan, config=config, world=_roomy(config, world))
 
 
 def _roomy(config: RunOptions, world: WorldOptions) -> WorldOptions:
-    """Remove the limits on batches if the workload is the raw log.
+    """Remove the byte limits on batches of log entries if the workload is the raw log.
 
-    These limits would also cut short the answer to a final read. It must hold the whole log, or
-    missing entries could not be detected.
+    That workload's final read must return the whole log, to show whether entries are missing. The
+    limits would truncate the answer.
     """
     if config.workload != RAW_LOG.name:
         return world
@@ -290,8 +290,8 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
 def _rich(plan: Plan, draft: Draft) -> Plan:
     """Extend the run until a healthy cluster has time to answer ``CALLS_WANTED`` calls.
 
-    Only the periods without faults count. The start of each period is deducted, because a leader
-    must be elected and lost calls must time out.
+    Only the periods without faults count. From each, deduct the time that it takes to elect a
+    leader and for lost calls to time out.
 
     If membership changes can overlap with other faults, only the period before the first fault
     counts, because the run may deadlock afterwards. A change needs a leader, another fault may

@@ -22,7 +22,7 @@ from hearsay.histories.cluster.trace_words import describe_event
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Step:
-    """One ShiViz event at a node or the clients; ``arrow`` is the index of its message, if any."""
+    """One ShiViz event; ``arrow`` is its message's index in the list of all messages, if any."""
 
     at: int
     order: int
@@ -33,7 +33,7 @@ class _Step:
 
 
 def shiviz(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
-    """Yield a ShiViz log, line by line, of messages sent and received, and of role changes.
+    """Yield the lines of a ShiViz log, which shows messages sent and received, and role changes.
 
     The vector clock of an event (Fidge 1988, Mattern 1989) counts, for each host, the events that
     may have influenced it.

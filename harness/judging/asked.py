@@ -35,7 +35,7 @@ _SINGLE: Final[Mapping[str, str]] = {
     "strong-snapshot-isolation": LINEARIZABLE,
     "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
 }
-"""Maps an isolation level to the guarantee, such as linearizability, it gives single objects."""
+"""Maps an isolation level to what it guarantees for single objects, such as linearizability."""
 
 
 def checkers_of(config: RunOptions) -> tuple[Checker, ...]:

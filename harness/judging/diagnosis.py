@@ -1,8 +1,8 @@
 """Diagnose the cause of a violation: what a node missed, and which fault was active.
 
-A diagnosis is given only if the nodes' traces prove it. It is always about the answer or event that
-the anomaly's first line names. A user's own system writes no traces; there, the diagnosis names the
-fault that came between two contradictory answers. This module does no I/O.
+A diagnosis is always about the answer or event in the anomaly's headline. For Hearsay's own
+cluster, it says only what the nodes' traces prove. Other systems write no traces, so their
+diagnosis just names the fault that came between two contradictory answers. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -80,10 +80,10 @@ def _why_unheard(fault: FaultWindow, earlier: Op, op: Op) -> str:
 
 
 def _why_forgotten(fault: FaultWindow, earlier: Op, op: Op) -> str:
-    """Return a clause such as "before n0 was stopped", if ``fault`` made a node forget an op.
+    """Say how ``fault`` may have made a node forget the operation ``earlier``, which it served.
 
-    That requires the fault to stop ``earlier.node`` between the completions of the operations
-    ``earlier`` and ``op``. Otherwise return "".
+    If the fault stopped that node after ``earlier`` completed and before ``op`` did, return a
+    clause such as "before n0 was stopped". Otherwise return "".
     """
     is_between = earlier.completed <= fault.began <= op.completed
     has_ended = fault.kind in _STOPS and earlier.node in fault.nodes
@@ -147,9 +147,9 @@ class Diagnosis:
     def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
         """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
-        A diagnosis may also change an anomaly's nodes and rule, and move its time back to the
-        cause. An anomaly that cites no operations is changed in this way only if it is ``first``,
-        the earliest of the run. A later one may be a mere consequence, and must not end up earlier.
+        A diagnosis may also correct an anomaly's nodes and rule, and backdate it to its cause.
+        Anomalies that cite no operations get only the text, except for ``first``, the run's
+        earliest anomaly. Otherwise a mere consequence of ``first`` could be dated before it.
         """
         if not isinstance(verdict, Invalid):
             return verdict
@@ -167,7 +167,7 @@ class Diagnosis:
         return replace(anomaly, diagnosis=said, nodes=nodes or anomaly.nodes, rule=rule)
 
     def of(self, anomaly: Anomaly) -> Found:
-        """Return the diagnosis of ``anomaly``; its ``said`` is "" if no cause is known."""
+        """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
         if not anomaly.evidence:
             return self._around.explain(anomaly)
         count = len(self._history.ops)
@@ -229,7 +229,7 @@ class Diagnosis:
         """Say which node gave the impossible answer to ``culprit``, and what state it was in.
 
         ``before`` is the log entry of a write that the answer should have reflected, if one is
-        known. ``repeated`` is a clause to put first, or "".
+        known. ``repeated`` is a clause about the client's retry, to put first, or "".
         """
         asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
         node = self._answerer(culprit)
@@ -256,7 +256,7 @@ class Diagnosis:
         return "" if asked is None else asked.node
 
     def _together(self, answered: Sequence[Op], acts: Acts) -> Found:
-        """Say which node gave each answer, when only the combination of the answers is wrong."""
+        """Say which node gave each answer, if each alone is possible but not all together."""
         nodes = [self._answerer(op) for op in answered]
         if not all(nodes):
             return NOTHING
@@ -266,7 +266,7 @@ class Diagnosis:
         return Found("; ".join(f"{node} answered {_named(op, acts)}" for op, node in told))
 
     def _unlike(self, entry: _Entry | None) -> str:
-        """Say that nodes applied ``entry`` with different results; "" if they did not."""
+        """Name the nodes that got different results from applying ``entry``; "" if none did."""
         found = {} if entry is None else self._results.get((entry.index, entry.term), {})
         if entry is None or len(found) < 2:
             return ""
@@ -301,10 +301,10 @@ class Diagnosis:
         )
 
     def _renamed(self, anomaly: Anomaly, ops: Sequence[Op], acts: Acts) -> Found:
-        """Explain a duplicate list element, if a node forwarded the append under a wrong name.
+        """Explain a duplicate list element, if a node forwarded the append with a wrong client ID.
 
-        The client's retry is then not recognized as a duplicate.  Return ``NOTHING`` if the traces
-        do not show this.
+        Retries are recognized by client ID, so the client's retry is then executed a second time.
+        Return ``NOTHING`` if the traces do not show this.
         """
         added = [op for op in ops if isinstance(op.call, Append)]
         if not anomaly.headline.startswith(REPEATED) or len(added) != 1 or self._around.shifted:
@@ -319,10 +319,9 @@ class Diagnosis:
                         and asked.departed <= event.at <= again.departed
                     ):
                         return Found(
-                            f"{asked.node} received {_named(added[0], acts)}, and {node} then"
-                            f' executed entry {event.index} for "{event.client}", which is not a'
-                            f" client's name; retries are matched by name, so {node} took the"
-                            " client's retry for a new request",
+                            f"{asked.node} forwarded {_named(added[0], acts)} under the wrong"
+                            f' client name "{event.client}"; {node} executed it as entry'
+                            f" {event.index}, and so took the client's retry for a new request",
                             (asked.node,),
                             asked.departed,
                             "a node keeps the client's name on a request that it forwards",
@@ -343,7 +342,7 @@ class Diagnosis:
         )
 
     def _disturbed(self, culprit: Op, answered: Sequence[Op], acts: Acts) -> Found | None:
-        """Say which fault came between two contradictory answers; ``None`` if none did."""
+        """Say which fault came between two of the contradictory ops in ``answered``, if any."""
         latest_first = sorted(answered, key=lambda op: (op is culprit, op.completed), reverse=True)
         located = [op for op in latest_first if op.node]
         for why_of in (_why_unheard, _why_forgotten):
@@ -351,6 +350,7 @@ class Diagnosis:
                 for fault in reversed(self._history.suffered):
                     if why := why_of(fault, earlier, op):
                         held = f"{acts.clock(fault.began)} to {acts.clock(fault.ended)}"
+                        # "n0 answered <op> while n1 was not running (kill, 1 s to 2 s), and n1 ..."
                         return Found(
                             f"{earlier.node} answered {_named(earlier, acts)} {why} ({fault.kind},"
                             f" {held}), and {op.node} answered {_named(op, acts)}"
@@ -383,7 +383,7 @@ class Diagnosis:
     def _lost(self, entry: _Entry, acts: Acts) -> Found:
         """Say that an acknowledged write was lost: a node applied another entry at its index.
 
-        Return ``NOTHING`` if no node did.
+        Return ``NOTHING`` if the traces do not show this.
         """
         for term, node in self._applied.get(entry.index, {}).items():
             if term != entry.term:
@@ -396,12 +396,12 @@ class Diagnosis:
         return NOTHING
 
     def _answer_to(self, op: Op) -> Attempt | None:
-        """Return the client's last attempt at ``op``; ``None`` unless that attempt got a result."""
+        """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
         last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
         return None if last is None or last.answer != "answered" else last
 
     def _state_of(self, asked: Attempt) -> _State | None:
-        """Return the state of ``asked.node`` when that request was sent; ``None`` if unknown."""
+        """Return the state of a node when the request ``asked`` was sent to it, if known."""
         if asked.returned is None or asked.node not in self._traces:
             return None
         if asked.node in self._around.shifted:

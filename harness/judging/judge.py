@@ -50,7 +50,7 @@ def checks_of_journal(
     """Return the checks that every run gets whatever its workload, as functions keyed by name.
 
     Args:
-        history: The operations and faults of ``events``.
+        history: The operations and faults in the journal ``events``.
         traces: The events that each node recorded, if any.
     """
     checks: dict[str, Callable[[], Verdict]] = {

@@ -15,11 +15,15 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOption
 from hearsay.system_under_test.names import NodeId
 
 ROUNDS_MIN: Final = 8
-"""The time that a cluster gets to elect a leader covers at least this many failed elections."""
+"""The time limit for electing a leader allows for at least this many failed elections."""
 SELDOM: Final = 1e-5
-"""The accepted probability that repeated split votes make a correct cluster elect too late."""
+"""The accepted probability that split votes make a correct cluster miss its election deadline."""
 BACKLOG: Final = 1_000
-"""The time limit for a commit includes time to fetch this many missed entries or snapshot parts."""
+"""The number of entries or snapshot parts by which a follower is assumed to lag at most.
+
+A cluster that takes too long to commit fails the liveness check. That time limit allows for a
+follower fetching this many first.
+"""
 ENTRY_BYTES_MIN: Final = 32
 """Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
 
@@ -29,8 +33,8 @@ class Promises:
     """Bounds that a cluster promises to keep; ``None`` means that there is no bound to judge by.
 
     Attributes:
-        patience: The time that undisturbed nodes may take to elect a leader, to step
-            down as an isolated leader, and to commit an entry.
+        patience: The time limits for electing a leader, for an isolated leader to step down, and
+            for committing an entry.
         backlog_max: The number of uncommitted entries of its own term that a leader may hold.
     """
 
@@ -42,9 +46,9 @@ NONE: Final = Promises()
 
 
 def promises_of(world: WorldOptions | None) -> Promises:
-    """Return what the cluster of ``world`` promises.
+    """Return the limits on time and uncommitted entries that a simulated cluster must keep.
 
-    ``world`` is ``None`` for a live cluster, which promises nothing: its machine may be slow.
+    ``world`` is ``None`` for a live cluster, which has no such limits: its machine may be slow.
     """
     if world is None:
         return NONE
@@ -93,8 +97,8 @@ def _rounds(world: WorldOptions, node: NodeConfig) -> int | None:
     """Return how many consecutive split votes to tolerate; ``None`` if there is no bound.
 
     Votes are not split if the first candidate's request reaches the others before the election
-    timeout of any of them ends.  That takes a round trip for the pre-vote, a disk sync for the
-    candidate's own vote, and one more message for the request.
+    timeout of any of them ends.  Reaching them takes a round trip for the pre-vote, a disk sync for
+    the candidate's own vote, and one more message for the request.
     """
     network, disk = world.network, world.disk
     one_way = (network.latency_min_ns + network.latency_max_ns) * (1 + network.jitter / 3) / 2

@@ -50,7 +50,8 @@ class CheckOptions:
 
     Attributes:
         model: A sequential model; never together with ``workload``.
-        workload: A workload of ours, or a test of another tool.
+        workload: The name of the workload that made the history: Hearsay's name for it, or that of
+            another tool such as Maelstrom.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
         condition: "linearizable", or a weaker condition; ``None`` if the user named none.
@@ -74,7 +75,7 @@ class CheckOptions:
 
     @property
     def of_transactions(self) -> tuple[str, ...]:
-        """Return the names of the given options that apply only to transactions."""
+        """Return the names of the transaction-only options that the user has set."""
         given = {
             "--consistency-model": self.consistency_models,
             "--sequential-keys": self.sequential_keys,
@@ -95,8 +96,8 @@ class Question:
         form: The form in which other tools write such histories.
         checkers: The checkers that judge it.
         is_default: True if neither the user nor the file named a model or a workload.
-        is_run: True if the history is the journal of a run with this workload. It is then judged by
-            the options of the run.
+        is_run: True if the history is a run's journal, and is judged by that run's own workload and
+            options.
         initial: The initial contents of objects; ``None`` if they began empty.
         is_initial_seen: True if ``initial`` is ignored, and each object is assumed to start with
             the value first read from it.
@@ -114,7 +115,7 @@ class Question:
         """Return ``history`` with an extra client that first writes each object's initial value.
 
         Raises:
-            BadInput: An object cannot hold such contents.
+            BadInput: An initial value does not suit its object.
         """
         contents = first_seen(history) if self.is_initial_seen else self.initial
         if contents is None or contents == {}:
@@ -131,7 +132,7 @@ def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
 
     Args:
         asked: The options that the user typed.
-        opened: The opening event of a journal of ours.  ``None`` for a file of another tool, which
+        opened: The first event of a Hearsay journal.  ``None`` for a file of another tool, which
             is judged as that tool would judge it.
 
     Raises:
@@ -274,7 +275,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Quest
             if not catalogue.is_judged_by(peer.workload, setting):
                 raise BadInput(
                     f"--option {setting}: it tells the clients of a run what to do, and does not"
-                    " change how a history is judged"
+                    " change how a history is judged; leave it out"
                 )
         settings |= typed
         chosen = catalogue.workload(peer.workload, settings)
@@ -292,7 +293,7 @@ def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Quest
 
 
 def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
-    """Return ``asked``, with an unset condition or consistency model taken from the journal."""
+    """Return ``asked``, using the journal's condition and consistency model as defaults."""
     condition = asked.condition
     if condition is None and isinstance(opened.condition, str):
         condition = weaker(opened.condition)
@@ -303,7 +304,7 @@ def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
 
 
 def weaker(condition: str | None) -> str | None:
-    """Return a consistency condition if it is weaker than the default (linearizable), else None."""
+    """Return ``condition``, or ``None`` if it is the default, "linearizable"."""
     return None if condition == LINEARIZABLE else condition
 
 

@@ -12,7 +12,7 @@ from hearsay.histories.quantities import counted, how_often
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
 STAND: Final = "a node that hears of no leader for an election time-out stands for election"
-MAJORITY: Final = "a node needs the votes of only a majority to begin an election and to win it"
+MAJORITY: Final = "a majority is enough to win a pre-vote, and to win an election"
 MATCH: Final = "a sync source that has the puller's last entry sends the entries that follow"
 ROLL_BACK: Final = "a follower drops conflicting entries if its source's log ends in a later term"
 ANSWER: Final = "a source's answer to a pull reaches the puller, unless a fault prevents it"
@@ -89,7 +89,7 @@ def _votes(
 def left_behind(run: Traced, nodes: tuple[str, ...], leader: str, healed: int, until: int) -> Found:
     """Explain why one of ``nodes`` did not catch up with the log of ``leader``.
 
-    Explain only the first node that lags. If none lags, say since when all have had the whole log.
+    Explain only the first node that lags. If none lags, say when the last one caught up.
     ``healed`` and ``until`` are the start and end of a period without faults.
     """
     followers = [node for node in nodes if node != leader and run.life.logs.get(node)]
@@ -154,7 +154,7 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
 
 
 def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
-    """Say that ``node`` got no entries from a source that was ahead, yet kept waiting for it."""
+    """Return a diagnosis if ``node`` kept waiting on a source that was ahead but sent nothing."""
     source, (index, term) = run.source(node, until), run.last_entry(node, until)
     ahead = [p.at for p in run.life.logs.get(source, ()) if p.value[::-1] > (term, index)]
     if not ahead:
@@ -181,7 +181,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
 
 
 def circle(run: Traced, node: str, since: int, at: int) -> Found:
-    """Report followers that pull from each other in a cycle through ``node``; else ``NOTHING``.
+    """Return a diagnosis if ``node`` is in a cycle of followers that pull from each other.
 
     The cycle must have lasted for the last quarter of [since, at]. Correct nodes may form one
     briefly, when their gossip about each other is stale.

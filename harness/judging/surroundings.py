@@ -27,7 +27,7 @@ STEP_DOWN: Final = "a leader steps down as soon as it sees a later term"
 UP_TO_DATE: Final = "a node votes only for a candidate whose log is at least as new as its own"
 NEWER_ONLY: Final = "only a follower drops entries, and only if its source's last term is later"
 REPLACE: Final = (
-    "installing a snapshot drops the node's log if that lacks the snapshot's last entry"
+    "a node that installs a snapshot drops its log if the log lacks the snapshot's last entry"
 )
 
 
@@ -55,13 +55,13 @@ class Surroundings:
         """The nodes whose clocks a fault has shifted, so that their trace times are unreliable."""
 
     def leader(self, at: int) -> Leadership | None:
-        """Return the leadership with the highest term that had certainly begun by ``at``."""
+        """Return the leadership with the highest term that had certainly begun by time ``at``."""
         led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
         begun = [led for led in led_by_then if led.node not in self.shifted]
         return max(begun, key=lambda led: led.term, default=None)
 
     def faults_of(self, node: str, at: int) -> str:
-        """Describe the cuts, pauses and clock faults that affect ``node`` at ``at``; else ""."""
+        """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
         told = [
             f"{what} ({fault.kind} since {seconds(fault.began)})"
             for fault in self._faults
@@ -148,7 +148,7 @@ class Surroundings:
         return found
 
     def _held_up(self, anomaly: Anomaly, at: int) -> Found:
-        """Find the cause of the anomalies "a node falls behind" and "nothing is committed"."""
+        """Find the cause of an anomaly of kind "a node falls behind" or "nothing is committed"."""
         since, leader = anomaly.since or 0, self.leader(at)
         if leader and not any(f.began <= at and since < f.ended for f in self._faults):
             found = stalls.left_behind(self._run, tuple(self._traces), leader.node, since, at)
@@ -162,7 +162,7 @@ class Surroundings:
         return found if found.said else Found(pulled)
 
     def _restart(self, node: str, at: int) -> str:
-        """Describe the faults that led up to the restart of ``node`` at time ``at``; else ""."""
+        """Describe the faults that led up to a restart of ``node`` at time ``at``; "" if none."""
         if not self._run.events(node, Booted, at, at):
             return ""
         lost = self._latest(Effect.FORGETS, node, at)
@@ -191,7 +191,7 @@ class Surroundings:
         return "; ".join(told)
 
     def _unelected(self, node: str, at: int) -> Found:
-        """Return a diagnosis if ``node`` kept leading in a term it never won, else ``NOTHING``."""
+        """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
         won = [led for led in self._life.leaderships if led.node == node and led.from_at <= at]
         term = value_at(self._life.terms.get(node, ()), at, 0)
         if not won or won[-1].term >= term or self._run.role(node, at) != "leader":
@@ -271,7 +271,7 @@ class Surroundings:
 
 
 def _suffered(fault: FaultWindow, node: str) -> str:
-    """Say that ``fault`` cut off or paused ``node``, or shifted its clock; "" if it did not."""
+    """Describe what a fault did to a node, as in "n0 heard nothing from n1"; "" if nothing."""
     cuts = cuts_in(fault.detail)
     deaf = {link.source for link in cuts if link.target == node}
     mute = {link.target for link in cuts if link.source == node}

@@ -21,11 +21,14 @@ E = TypeVar("E", bound=NodeEvent)
 
 
 class Found(NamedTuple):
-    """A diagnosis: a sentence that says what went wrong (no full stop), and the nodes to blame.
+    """The diagnosis of an anomaly.
 
-    ``at`` is when they went wrong, if that was before the violation became visible.  ``rule`` is
-    the rule of the protocol that they broke, if it is more exact than the rule of the anomaly's
-    kind.
+    Attributes:
+        said: A sentence that says what went wrong, without a full stop.
+        nodes: The nodes to blame.
+        at: The time of their mistake, if it came before the anomaly became visible.
+        rule: The protocol rule that they broke; "" to use the general rule for this kind of
+            anomaly.
     """
 
     said: str = ""
@@ -38,7 +41,7 @@ NOTHING: Final = Found()
 
 
 class Traced:
-    """The traces of all nodes, on one clock; ``life`` has their roles, terms and logs over time."""
+    """All nodes' traces on one clock; ``self.life`` has their roles, terms and logs over time."""
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
         self.traces = traces

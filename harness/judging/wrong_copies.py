@@ -24,7 +24,9 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.op import FOREVER
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
-COMPARE: Final = "a sync source that lacks the puller's last entry answers only with a mismatch"
+COMPARE: Final = (
+    "a sync source that lacks the puller's last entry must only say that their logs differ"
+)
 OWN_BRANCH: Final = (
     "a follower adopts a gossiped commit point only if its log ends in that point's term"
 )
@@ -67,7 +69,7 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_entry(run: Traced, node: str, at: int) -> Found:
-    """Name a sync source that sent ``node`` an entry at time ``at`` though their logs differed."""
+    """Name a sync source that sent ``node`` an entry although their preceding entries differed."""
     for entry in run.events(node, Appended, at, at)[:1]:
         source, index = _source_of(run, node, entry), entry.index - 1
         sent = _appended(run, source, entry.index, entry.term)
@@ -111,7 +113,7 @@ def wrong_voters(run: Traced, nodes: tuple[str, ...], at: int) -> Found:
             brought = after.voters if isinstance(after, MembershipChanged) else None
             if since is not None and (brought or voters) != named[since]:
                 found = _voters_from(run, node, event, brought or voters, are_new=bool(brought))
-                right = f", but entry {since[0]} names {', '.join(named[since])}"
+                right = f", but entry {since[0]} set the voters to {', '.join(named[since])}"
                 return found._replace(said=found.said + right, rule=VOTERS)
     return NOTHING
 
@@ -126,7 +128,8 @@ def _voters_from(
 ) -> Found:
     """Say how a restart or snapshot (``event``) left ``node`` with the wrong ``voters``.
 
-    ``are_new`` is true if the wrong voters came with the snapshot. Its creator is then blamed.
+    ``are_new`` is true if the wrong voters came with the snapshot. The node that took the snapshot
+    is then blamed.
     """
     wrong, when = f"the voters {', '.join(voters)}", f"at {seconds(event.at)}"
     if isinstance(event, Booted):
@@ -135,7 +138,7 @@ def _voters_from(
         return Found(f"{node} restarted {when}{how} with {wrong}", (node,), event.at)
     snapshot = f"a snapshot of entry {event.index}"
     if not are_new:
-        return Found(f"{node} installed {snapshot} {when} and kept {wrong}", (node,), event.at)
+        return Found(f"{node} installed {snapshot} {when} but still had {wrong}", (node,), event.at)
     source = _source_of(run, node, event)
     for taken in run.events(source, SnapshotTaken, 0, event.at):
         if taken.index == event.index:
@@ -145,10 +148,9 @@ def _voters_from(
 
 
 def odd_snapshot(run: Traced, node: str, at: int) -> Found:
-    """Name the one node whose snapshot differs from the others' for the same log.
+    """Name the one node whose snapshot of a log prefix differs from those of the other nodes.
 
-    Start from the snapshot that ``node`` took at time ``at``, and compare all snapshots of that
-    log.
+    The prefix is the one of which ``node`` took a snapshot at time ``at``.
     """
     for own in run.events(node, SnapshotTaken, at, at)[:1]:
         takers: dict[int, set[str]] = {}

@@ -158,8 +158,8 @@ def _allow_many_connections() -> None:
 async def _interruptible(live: LiveRun) -> str | None:
     """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
 
-    Later signals are ignored until the event loop is closed: the nodes still have to end, which
-    takes seconds, and the run is judged only if they do.
+    Later signals are ignored until the event loop is closed: stopping the nodes takes seconds, and
+    the run cannot be judged if that is interrupted.
     """
     if threading.current_thread() is not threading.main_thread():
         return await live.run()  # Only the main thread can handle signals.

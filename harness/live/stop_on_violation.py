@@ -17,7 +17,7 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos
 
 STATES_MAX = 20_000
-"""The most states that the linearizability check may try for each new answer.
+"""The linearizability check may try at most this many states for each new answer.
 
 The limit is small because the run is blocked during the check.
 """

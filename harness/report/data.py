@@ -73,7 +73,7 @@ def numbered(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]
 
 
 def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
-    """Return when ``anomaly`` happened; ``None`` if neither node events nor operations show it."""
+    """Return when ``anomaly`` happened; ``None`` if no node event or operation dates it."""
     named = frozenset({*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])})
     ops = [history.op(index) for index in sorted(named) if index < len(history.ops)]
     answers = [op.completed for op in ops if op.completed != FOREVER]

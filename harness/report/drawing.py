@@ -122,7 +122,7 @@ def draw(history: History, evidence: Sequence[int], *, is_timed: bool = True) ->
 
 
 def _places(ops: Sequence[Op], captions: Sequence[str]) -> tuple[Mapping[int, float], float]:
-    """Map each invocation and completion time to an x position; also return the right edge.
+    """Return the x position of each invocation and completion time, and the drawing's right edge.
 
     The positions are as close together as the labels allow.
     """

@@ -31,7 +31,7 @@ def write_file_report(
     Args:
         file: The history file.
         reading: The contents of the file.
-        history: The history as it was judged, perhaps with initial contents.
+        history: The history as it was judged, including any writes of initial values.
         verdicts: The verdict of each checker, by its name.
         judged_by: The option that chose the checkers, such as "--model register".
         command: The command line that checks the file again.

@@ -28,13 +28,13 @@ from hearsay.harness.simulated.run import read_plan
 from hearsay.histories.cluster.event import Note
 
 MOMENTS_MAX: Final = 8
-"""The report shows the messages sent around at most this many moments.
+"""The report shows network messages only near certain moments, and picks at most this many.
 
 These are the moments of violations or, in a run without violations, of faults.
 """
 
 CAPTURED: Final = (
-    "Messages sent within two seconds of a violation or, in a run without violations, of a fault."
+    "Messages sent within two seconds of a violation (or of a fault, if there is no violation)."
 )
 
 
@@ -73,9 +73,9 @@ class Communication:
 
 
 def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Stored:
-    """Write the verdict and the report, with a diagnosis where the traces prove one.
+    """Write a run's verdict and report, adding the cause of each anomaly if the traces prove it.
 
-    A store may be read-only: the verdict stands even if it cannot be saved.
+    If the store is read-only, the verdict is still returned, with the reason why it was not saved.
     """
     unsaved = _save(store, run, analysis)
     try:
@@ -146,8 +146,8 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
 def communication(run: RunDirectory, analysis: Analysis) -> Communication:
     """Collect the messages of a run, and the nodes that each operation was sent to.
 
-    A simulated run is repeated to record its messages.  Messages are derived from traces instead if
-    the run was live, or if the code has changed so that the repetition gives a different history.
+    A simulated run is repeated to record its messages. For a live run, they are inferred from the
+    traces. The same is done if the code has changed, so that the repetition has another history.
     """
     config, history = analysis.record.config, analysis.history
     verdict = analysis.verdict

@@ -26,7 +26,7 @@ BUCKETS_MAX: Final = 120
 BUCKETS_MIN: Final = 10
 
 OPS_PER_BUCKET: Final = 8
-"""The average number of operations that a bucket needs for meaningful quantiles."""
+"""The average number of operations that a chart's time bucket needs for meaningful quantiles."""
 
 QUANTILES: Final = (0.5, 0.95, 0.99, 1.0)
 
@@ -72,7 +72,7 @@ def _last_seen(columns: Columns) -> Int64s:
 
 
 def _quantiles(latency: Int64s) -> tuple[Nanos, ...] | None:
-    """Return the ``QUANTILES``; each is a measured value, as in ``hearsay.checker.stats``."""
+    """Return the ``QUANTILES`` of the latencies, without interpolating between measured values."""
     if len(latency) == 0:
         return None
     found = np.quantile(latency, QUANTILES, method="higher")
@@ -101,9 +101,9 @@ class Series:
 
     Attributes:
         width_ns: The width of a bucket.
-        rates: Operations per second, in three rows: ok, failed and indeterminate.  If the run ends
-            inside the last bucket, its counts are divided by the time that it covers.  That time
-            counts as at least half a bucket, so that a single call does not make a peak.
+        rates: Operations per second, in three rows: ok, failed and indeterminate.  The last
+            bucket's counts are divided only by the time until the run ends, but by at least half a
+            bucket, so that a single call does not make a peak.
         quantiles_ns: One row for each of ``QUANTILES``; ``None`` where nothing was acknowledged.
     """
 
@@ -113,7 +113,7 @@ class Series:
 
 
 def series_by_function(columns: Columns, began: int, ended: int) -> dict[str, Series]:
-    """Return a ``Series`` for each function that was called, bucketed like the whole history."""
+    """Return a ``Series`` for each function that was called, all with the same time buckets."""
     width = bucket_width(ended - began, len(columns.index))
     return {
         FUNCTIONS[f]: series_of(columns.only(np.flatnonzero(columns.f == f)), began, ended, width)
@@ -167,7 +167,7 @@ class FaultEffect:
 
 
 def effect_of(fault: FaultWindow, columns: Columns, span_ns: int) -> FaultEffect:
-    """Measure the operations that were invoked before the fault ended, and ended after it began.
+    """Measure the outcomes and latencies of the operations that overlap ``fault`` in time.
 
     An indeterminate operation counts only if it was invoked during the fault.  Otherwise it would
     overlap every later fault as well.

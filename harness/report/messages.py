@@ -54,7 +54,7 @@ class Arrow:
 class Messages:
     """Messages in the order of their departure.
 
-    ``remark`` tells the reader how they were found, and which are left out.
+    ``remark`` is a note for the report: how the messages were found, and which are left out.
     """
 
     arrows: tuple[Arrow, ...]
@@ -65,7 +65,7 @@ NO_MESSAGES: Final = Messages(arrows=(), remark="")
 
 _DERIVED: Final = (
     "Nodes do not record messages, so the arrows are inferred from the nodes' traces. Each runs "
-    "from the earliest moment at which a message can have been sent to when it had an effect."
+    "from the earliest possible time of sending until the message had an effect."
 )
 
 _MET: Final = (
@@ -102,9 +102,9 @@ def derived(
 
 
 def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Messages:
-    """Return at most ``ARROWS_MAX`` arrows: those that departed nearest to one of ``moments``.
+    """Return the ``ARROWS_MAX`` messages (arrows) that were sent nearest to one of ``moments``.
 
-    Without ``moments``, return the earliest arrows.  At most ``ARROWS_MAX`` are held in memory.
+    Without ``moments``, return the earliest ones. At most ``ARROWS_MAX`` are held in memory.
     """
     ordered = sorted(moments)
     count = 0
@@ -121,8 +121,9 @@ def nearest(arrows: Iterable[Arrow], moments: Sequence[int], remark: str) -> Mes
     )
     kept.sort(key=lambda arrow: (arrow.departed, arrow.source, arrow.target))
     if count > len(kept):
-        which = "nearest to violations, or to faults if there are none" if moments else "first ones"
-        remark += f" Shows {len(kept):,} of {count:,} messages: the {which}."
+        nearby = "those sent nearest to a violation (or to a fault, if there is no violation)"
+        which = nearby if moments else "the first ones"
+        remark += f" Shows {len(kept):,} of {count:,} messages: {which}."
     return Messages(arrows=tuple(kept), remark=remark.strip())
 
 
@@ -133,7 +134,7 @@ def derived_messages(
     attempts: Mapping[int, Sequence[Attempt]],
     moments: Sequence[int],
 ) -> Messages:
-    """Derive messages from the traces, and keep those that departed nearest to ``moments``."""
+    """Infer messages from the traces; if too many, keep those nearest to the times ``moments``."""
     remark = _DERIVED if traces else ""
     if attempts:
         remark += _MET
@@ -213,10 +214,10 @@ def _votes(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterat
 
 
 def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
-    """Yield one arrow from the node's sync source for each batch of entries appended together.
+    """Yield a message from the node's sync source for each batch of entries appended together.
 
-    The arrow starts at the earliest possible moment: once the source had the entries and the node
-    had chosen that source.
+    Its send time is unknown, so use the earliest possible: when the source had the entries and the
+    node had chosen that source.
     """
     source: str | None = None
     asked = 0
@@ -316,7 +317,7 @@ def _answers(
 def _acknowledged(
     traces: Mapping[str, Sequence[NodeEvent]], cluster: _Recorded, writes: Mapping[Write, int]
 ) -> dict[tuple[int, str], tuple[int, int]]:
-    """Map ``(op index, node)`` to the times at which the node appended and answered that write."""
+    """Map ``(op index of a write, node)`` to when the node appended the write and answered it."""
     found: dict[tuple[int, str], tuple[int, int]] = {}
     for node in sorted(traces):
         for event in traces[node]:

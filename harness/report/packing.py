@@ -14,7 +14,7 @@ def packed(column: Int64s) -> str:
 
     The first number is the length.  Then comes the difference of each value to the one before, in
     zigzag coding: 0, -1, 1, -2 ... become 0, 1, 2, 3 ...  JavaScript must be able to hold every
-    value and difference exactly in a double, which is so for nanoseconds up to a hundred days.
+    value and difference exactly in a double, which allows up to a hundred days in nanoseconds.
     """
     differences = np.diff(column, prepend=np.int64(0))
     zigzag = (differences << 1) ^ (differences >> 63)

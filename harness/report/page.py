@@ -56,7 +56,7 @@ def render(report: ReportData) -> str:
     """Return the page, ready to be written as UTF-8.
 
     Raises:
-        ReportError: Anything went wrong.  The verdict of the run is still right: warn and go on.
+        ReportError: Anything went wrong.  The verdict stands, so callers should just warn.
 
     Cost: O(n log n) in operations.  The page grows by about 40 bytes for each operation, up to
     ``payload.TIMELINE_OPS_MAX`` of them.

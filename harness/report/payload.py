@@ -1,4 +1,4 @@
-"""Collect the data that the page's scripts draw, as one JSON value of bounded size."""
+"""Collect the data that the HTML report's scripts draw, as one JSON value of bounded size."""
 
 from __future__ import annotations
 
@@ -41,10 +41,14 @@ TIMELINE_OPS_MAX: Final = 100_000
 """The most operations that the timeline draws; rates and quantiles always use all of them."""
 
 ROWS_MAX: Final = 40
-"""Above this many processes, even those that got all their answers may share a timeline row."""
+"""If a history has more processes than this, the timeline saves rows by reusing them.
+
+Any process that has finished then frees its row. Otherwise only one whose last call got no answer
+does.
+"""
 
 UNKNOWN: Final = -1
-"""Marks a missing value in the payload: a latency (no answer came), a text index or a time."""
+"""Marks a missing number in the report's JSON data, such as the latency of an unanswered call."""
 
 DOWN: Final = "down"
 ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader", DOWN)
@@ -148,7 +152,7 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     or to a new client if none is idle.
 
     Normally a client counts as idle only after a call without an answer. With more than
-    ``ROWS_MAX`` processes, it is idle as soon as its process has ended, which saves rows.
+    ``ROWS_MAX`` processes, it is idle after any process's last call, which saves rows.
     """
     begins = {op.process: op.invoked for op in reversed(ops)}
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
@@ -447,7 +451,7 @@ def payload_of(
 ) -> dict[str, Json]:
     """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
 
-    ``anomalies`` are those that the page shows, in the same order; ``sample`` has the operations
+    ``anomalies`` are those that the page shows, in the page's order; ``sample`` has the operations
     that are drawn.
     """
     began, end = run_span(data)

@@ -71,7 +71,7 @@ def routes_from_attempts(
 def _entries(
     traces: Mapping[str, Sequence[NodeEvent]], writes: Mapping[Write, int]
 ) -> dict[int, str]:
-    """Map the op index of each acknowledged write to a text naming its node and log entry."""
+    """Map each acknowledged write's op index to a text like "acknowledged by n0 as entry 5 ..."."""
     entries: dict[int, str] = {}
     for node in sorted(traces):
         for event in traces[node]:

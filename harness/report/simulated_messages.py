@@ -32,7 +32,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNe
 from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
 
 AROUND_NS: Final = 2_000_000_000
-"""A message is recorded if it was sent within this time of one of the requested ``moments``."""
+"""A message is recorded if sent within this time of a moment of interest, such as a violation."""
 
 _KIND_OF: Final[dict[type, str]] = {
     **dict.fromkeys((PullEntries, PulledEntries, PullMismatch, PullTooOld), "entries"),

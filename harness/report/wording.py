@@ -1,8 +1,7 @@
 """Put values, operations and times into words for people.
 
-Every text made here is safe to show.  Unprintable characters (controls, lone surrogates, characters
-that reorder a line) appear as escapes; a text that is cut says how long it was.  Templates escape
-for HTML.
+Unprintable characters (controls, lone surrogates, characters that reorder a line) appear as
+escapes. A truncated text ends with its original length. HTML escaping is left to the templates.
 """
 
 from __future__ import annotations
@@ -53,7 +52,7 @@ def describe_instant(nanos: int) -> str:
 def describe_interval(op: Op, *, is_timed: bool) -> str:
     """Return when an operation was called, and how long it took: "at 1.618936 s for 17.7 ms".
 
-    If times only number the events of a history, return those numbers: "events 4 to 7".
+    If the history has no real times, return event numbers instead: "events 4 to 7".
     """
     if not is_timed:
         return f"events {op.invoked} to {'?' if op.completed == FOREVER else op.completed}"

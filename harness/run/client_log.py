@@ -51,7 +51,7 @@ class ClientLog:
         self._is_open = True
 
     def ended(self, message: Message, sent: int, now: int, came: Message | str) -> None:
-        """Record the request ``message``; ``came`` is its reply, or the reason why none arrived."""
+        """Record a request and its result: ``came`` holds the reply, or why none arrived."""
         if not self._is_open:
             return
         node = message.target
@@ -72,7 +72,7 @@ class ClientLog:
 
 
 def read_attempts(path: Path, clock_origin_ns: int) -> list[Attempt]:
-    """Read all attempts, converting their times to the journal's clock; [] if there is no file.
+    """Read the logged client requests, with times on the journal's clock; [] if there is no file.
 
     A last line that is incomplete is ignored.
     """

@@ -26,7 +26,7 @@ from hearsay.harness.wall_clock import utc_now
 
 FILE_NAME: Final = ".index.sqlite"
 LAYOUT: Final = 5
-"""Version of the table's columns.  A table of another version is rebuilt."""
+"""The schema version of the SQLite table of runs. A table of another version is rebuilt."""
 
 NOT_JUDGED: Final = "not judged"
 UNREADABLE: Final = "unreadable"
@@ -45,7 +45,7 @@ _MANY: Final = 500
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunSummary:
-    """One run, as a row of the table.
+    """One run, as a row of the run store's index.
 
     Attributes:
         name: The run's place below the store: "register/20261128T101010Z-7".
@@ -85,7 +85,7 @@ class RunFilter:
 
     Attributes:
         fault: A kind of fault that the run's options name, or "none".
-        bug: The name of a bug; "none" for correct nodes, "any" for wrong ones.
+        bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
         since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
             inclusive.
         text: Must occur in the run's name, one-line verdict, anomalies, system, bug or campaign;
@@ -225,7 +225,7 @@ class RunIndex:
         return changed + self._follow_unjudged()
 
     def _follow(self, folder: str) -> tuple[int, bool]:
-        """Update one folder's rows; return (rows changed, whether the folder holds only runs)."""
+        """Update a folder's rows; return (rows changed, whether all entries are runs)."""
         known, complete, changed = self._rows_of(folder), True, 0
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
@@ -241,8 +241,8 @@ class RunIndex:
     def _follow_unjudged(self) -> int:
         """Update the rows of runs that have got a verdict since they were indexed; count them.
 
-        ``RunStore.judged`` normally touches the run's folder, which makes the index scan it again.
-        But the judging process may have died before it could do so.
+        This is a fallback. A folder is rescanned only if its mtime changes, so ``RunStore.judged``
+        touches it after a verdict is written. The judging process may have died in between.
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]
@@ -275,7 +275,7 @@ def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -
 
 
 def _opened(root: Path) -> sqlite3.Connection:
-    """Open the index's SQLite file, recreating it if damaged; use memory if it is read-only."""
+    """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
     for attempt in (1, 2) if may_write else ():
@@ -324,7 +324,7 @@ def _folders(root: Path) -> dict[str, int]:
 def _judged_at(run: str) -> int:
     """Return the mtime of the run's ``verdict.json`` in nanoseconds, or 0 if there is no such file.
 
-    ``os.stat`` is faster than ``Path.stat``, and this is called for every run of a changed folder.
+    This is called for many runs, so it uses ``os.stat``, which is faster than ``Path.stat``.
     """
     try:
         return os.stat(f"{run}/verdict.json").st_mtime_ns  # noqa: PTH116

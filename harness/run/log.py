@@ -40,7 +40,7 @@ class LogLine:
     Attributes:
         at: Nanoseconds on the clock of the journal.
         source: One of ``SOURCES``.
-        who: A node, a process of the driver ("p4"), or "" for the run as a whole.
+        who: A node, a client process ("p4"), or "" for the run as a whole.
         text: The event, in words.
         op: The number of the operation that began or ended, if any.
     """
@@ -118,7 +118,7 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
                 text = "; ".join((f"died by itself: {status}", *last))
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case LogAlarm(node=node, line=line, pattern=pattern):
-                text = f"alarm, a line of the log matches {pattern!r}: {line}"
+                text = f"alarm: the node's log matches {pattern!r}: {line}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case Settled():
                 yield LogLine(at=event.time, source="run", who="", text=event.words)

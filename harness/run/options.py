@@ -35,7 +35,7 @@ class RunOption:
         name: Its name on the command line, if that is not the name of the field.  ``--at-once`` is
             ``at_once`` in Python and TOML.
         plural: Another spelling for a list of values: ``workloads = ["register", "set"]``.
-        unit: Printed after the value on pages.
+        unit: Printed after the value in HTML pages.
         metavar: Stands for the value in ``--help``.
         only_live: True if simulated runs lack the option.
         field, type, default: The name, type and default of its field in ``RunOptions``.

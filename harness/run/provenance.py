@@ -45,7 +45,7 @@ def record_of(
 def commit() -> str | None:
     """Return the commit of the running code, followed by "+" if files have changed since.
 
-    Return ``None`` if Hearsay is installed as a package: any enclosing repository is not ours.
+    Return ``None`` if Hearsay is installed as a package, and so has no git repository of its own.
     """
     if not (_ROOT / ".git").exists():
         return None

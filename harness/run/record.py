@@ -30,7 +30,7 @@ class Script(Struct, frozen=True, kw_only=True):
     """A fixed list of calls that replaces the workload's generator; shrunk runs have one.
 
     Attributes:
-        calls: Calls of the main phase, in order of time.
+        calls: The calls that clients make before the cluster is healed, in order of time.
         final_reads: True if every worker makes the workload's final reads, too.
         settle_max_ns: The time that the healed cluster may take to come to rest.
     """
@@ -45,7 +45,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
 
     Attributes:
         command: The command that repeats the run.
-        arguments: The arguments of the command that made it.
+        arguments: The command-line arguments with which the run was originally started.
         clock_origin_ns: The reading of the machine's monotonic clock at time 0 of the journal;
             times in traces use that clock.
         world: The simulated world; ``None`` for a live run.

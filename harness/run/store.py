@@ -34,7 +34,7 @@ from hearsay.nemesis.schedule import Schedule
 LATEST = "latest"
 LATEST_FAILED = "latest-failed"
 CAMPAIGNS = "campaigns"
-"""The store's subdirectory for campaigns. The others are named after workloads."""
+"""The store's subdirectory for campaigns. Its other subdirectories are named after workloads."""
 
 FREE_MIN: Final = 32 << 20
 """A run needs at least this much free space on the disk, in bytes."""
@@ -73,7 +73,7 @@ class RunDirectory:
 
     @property
     def shrunk(self) -> Path:
-        """Return the path of a shrunk run's calls and faults (see ``shrinking/regression.py``)."""
+        """Return the path of the JSON file that holds a shrunk run's calls and faults."""
         return self.path / "shrunk.json"
 
     @property

@@ -30,7 +30,7 @@ UNCOUNTED: Final = Observations(used=1, what="observations (an older Hearsay sto
 
 
 class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One checker's verdict as stored in the file.
+    """One checker's verdict as stored in ``verdict.json``.
 
     The ``Observations`` of a valid verdict are stored flat, in the fields ``used``, ``what`` and
     ``left_out``.

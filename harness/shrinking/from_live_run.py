@@ -34,7 +34,7 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     config = record.config
     if config.system is not None:
         raise BadInput(
-            f"{run.path}: tested {config.system}, and only Hearsay's own cluster can be simulated"
+            f"{run.path}: tested {config.system}, but only Hearsay's own cluster can be simulated"
         )
     main_phase = _main_phase(read_journal(run.journal).events, config.time_s)
     return Plan(
@@ -50,9 +50,10 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
 
 
 def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
-    """Return the invocations of the main phase, with times counted from the start of that phase.
+    """Return the invocations of the workload's main phase: the ``time_s`` seconds that it runs for.
 
-    In a simulated run the phase starts at time 0; in a live run it starts when the nodes are ready.
+    Times are counted from the start of that phase. In a simulated run it starts at time 0; in a
+    live run it starts when the nodes are ready.
     """
     notes = {event.text: event.time for event in events if isinstance(event, Note)}
     began = notes.get(Phase.MAIN.value, 0)

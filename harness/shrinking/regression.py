@@ -32,8 +32,8 @@ class Regression(Struct, frozen=True, kw_only=True):
     """A plan and the failure that it shows.
 
     Attributes:
-        checker, kind: The kind of anomaly, and the checker that finds it.
-        story: The steps in words, for people only.
+        checker, kind: The checker that fails, and the kind of anomaly that it finds.
+        story: A description of the calls and faults, for human readers only.
     """
 
     schema_version: int = SCHEMA_VERSION

@@ -41,21 +41,21 @@ SHORT: Final = 2_000 * MS
 """Shrinking halves a run's duration only while the half is longer than this, in nanoseconds."""
 
 FEW_STEPS: Final = 30
-"""The more expensive shrinking passes are tried only for runs with at most this many steps."""
+"""The expensive shrinking passes are tried only if at most this many calls and faults remain."""
 SHIFTS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
 """The offsets, in milliseconds, by which shrinking tries to move all faults at once.
 
-Removing random delays makes calls faster, so a fault may have to move to hit the same call.
+Shrinking removes random delays, so calls get faster, and a fault must move to hit the same call.
 """
 
 CHOICES_MAX: Final = 60
-"""The most subsets of one size that shrinking tries when it keeps only a few calls and faults."""
+"""Shrinking tries every way to keep just k calls and faults if there are at most this many ways."""
 
 NODES_MIN: Final = 3
 """Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
 
 PREFERRED: Final = ("raft", "linearizable")
-"""The checkers whose failures shrink to the fewest steps, in order of preference."""
+"""The checkers whose failures shrinking prefers, best first: they need few calls and faults."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,8 +106,7 @@ class Shrinking:
         """Prepare to shrink ``plan``.
 
         Args:
-            failures: The failures that ``plan`` shows; the search keeps the one that comes first in
-                the run.
+            failures: The failures that ``plan`` shows; shrinking preserves the earliest one.
             judging: Returns the budget of the checkers for one run.
             may_go_on: Called before a run; if it returns false, the search raises ``Spent``. The
                 first runs, which turn the workload into a fixed list of calls, are exempt.
@@ -134,7 +133,7 @@ class Shrinking:
         return self._known[key]
 
     def fails_somewhere(self, plan: Plan) -> bool:
-        """Return whether ``plan`` fails with its own seed or with one of ``WORLDS`` other seeds."""
+        """Return whether ``plan`` fails with its own seed, or with one of a few others."""
         seeds = (plan.config.seed, *range(WORLDS))
         return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
 
@@ -188,7 +187,7 @@ class Shrinking:
                 ("dropping operations", self._drop_calls),
                 ("dropping faults", self._drop_faults),
                 ("making clocks, disks and network less random", self._calm),
-                ("aiming faults at fixed nodes", self._name_targets),
+                ("aiming faults at specific nodes", self._name_targets),
                 ("dropping settings", self._drop_settings),
                 ("dropping clients", self._drop_workers),
                 ("shortening times", self._shorten),
@@ -222,11 +221,11 @@ class Shrinking:
 
     @property
     def failure(self) -> Failure:
-        """Return the failure that ``best`` shows."""
+        """Return the failure of the smallest plan found so far (``self.best``)."""
         return self._shown_in(simulate(self.best))[0]
 
     def _choose_failure(self) -> None:
-        """Keep only the failure that comes first in the run, since it needs the fewest steps."""
+        """Choose the run's earliest failure as the one to preserve: it needs the shortest run."""
         if len(self.failures) > 1:
             self.doing = "finding the first failure"
             self._end_early()
@@ -313,9 +312,9 @@ class Shrinking:
         self._descend(shorter, self.fails_somewhere)
 
     def _try_few(self) -> None:
-        """Try to keep only one of the calls and faults, then only two, and so on.
+        """Try every plan that keeps just one step (a call or a fault), then every pair, and so on.
 
-        Many of them can sometimes be left out together although no single one can.
+        This helps when steps can only be dropped together, so that dropping them singly gets stuck.
         """
         calls, faults = simpler.calls_of(self.best), simpler.faults_of(self.best)
         steps: tuple[Timed | ScriptedCall, ...] = (*faults, *calls)
@@ -362,7 +361,7 @@ class Shrinking:
             number += 1
 
     def _round(self) -> None:
-        """Round the times of calls and faults, as far as the run still fails afterwards."""
+        """Round the times of calls and faults, wherever the run still fails afterwards."""
         if any(self.fails(simpler.rounded(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)):
             return
         number = 0
@@ -375,10 +374,10 @@ class Shrinking:
     def _descend(
         self, variants: Callable[[Plan], Iterator[Plan]], fails: Callable[[Plan], bool]
     ) -> None:
-        """Replace ``best`` by its first variant that fails, and repeat until no variant fails.
+        """Replace ``self.best`` by its first variant that fails, and repeat until none fails.
 
-        The callback ``fails`` does the replacing, and may give the variant another seed. The
-        function ``descend`` would lose that seed, because it continues from the original variant.
+        The callback ``fails`` updates ``self.best`` itself, possibly with another seed than the
+        variant had. Each round therefore starts from ``self.best``, not from the variant.
         """
         while any(fails(plan) for plan in variants(self.best)):
             pass

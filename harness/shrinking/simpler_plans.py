@@ -59,7 +59,7 @@ QUICKLY: Final = 10 * SECOND
 """A short time limit for settling, which suffices for small runs; tried before ``SETTLE_MAX``."""
 
 _CUT: Final = re.compile(r"(\w+) -x-> (\w+)")
-"""Matches the cuts in the text of ``hearsay.nemesis.partition.describe_cuts``."""
+"""Matches one cut link, such as "n0 -x-> n1", in the output of ``describe_cuts``."""
 
 VALUES: Final = ("value", "expected", "replacement", "element")
 """The fields of calls that hold stored values."""
@@ -111,7 +111,7 @@ def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
 
 
 def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
-    """Replace the plan's faults; healing follows once the main phase and all faults have ended."""
+    """Replace the plan's faults; healing follows once the run time and all faults are over."""
     chosen = tuple(faults)
     last = max((step.at_ns + step.duration_ns for step in chosen), default=0)
     kinds = tuple(dict.fromkeys(kind_of(step.fault) for step in chosen))
@@ -138,7 +138,7 @@ def _with_world(plan: Plan, **changes: Any) -> Plan:
 
 
 def is_possible(plan: Plan) -> bool:
-    """Return whether the settings of the nodes are valid together."""
+    """Return whether the plan's node settings form a valid ``NodeConfig``."""
     settings: dict[str, Any] = dict(plan.world.node)
     try:
         NodeConfig(id=names.NodeId("n0"), members=(names.NodeId("n0"),), **settings)
@@ -161,7 +161,7 @@ def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
 
 
 def ended(plan: Plan, end: int) -> Plan:
-    """End the plan at ``end`` (nanoseconds): drop later steps, and cut active faults short."""
+    """End the plan at ``end`` ns: drop later calls and faults, and cut active faults short."""
     faults = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, end - step.at_ns)))
         for step in faults_of(plan)
@@ -175,7 +175,7 @@ def ended(plan: Plan, end: int) -> Plan:
 def moments(plan: Plan) -> tuple[int, ...]:
     """Return the sorted, distinct times at which a call starts, or a fault starts or ends.
 
-    The end of the main phase is added as the last item; later times are left out.
+    The end of the plan's run time is added as the last item; later times are left out.
     """
     times: set[int] = {call.at_ns for call in calls_of(plan)}
     for step in faults_of(plan):
@@ -201,7 +201,7 @@ def rounded(plan: Plan, unit: int) -> Plan:
 
 
 def shifted(plan: Plan, shift: int) -> Plan:
-    """Move all faults relative to the calls, by ``shift`` nanoseconds, which may be negative."""
+    """Move all faults ``shift`` nanoseconds later (earlier if negative); calls stay in place."""
     faults = faults_of(plan)
     by = max(shift, -faults[0].at_ns) if faults else 0
     return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))
@@ -218,9 +218,9 @@ def postponed(plan: Plan, number: int, unit: int) -> Plan:
 
 
 def nearer(plan: Plan, number: int, gap: int) -> Plan:
-    """Return the plan with one of its pauses shortened to ``gap`` nanoseconds.
+    """Return the plan with the idle time before one of its events shortened to ``gap`` nanoseconds.
 
-    The pause ends at ``moments(plan)[number]``. Everything after it moves up by the time saved.
+    That event is at ``moments(plan)[number]``. It and all later events move earlier accordingly.
     """
     times = moments(plan)
     before = times[number - 1] if number else 0
@@ -270,7 +270,7 @@ def fewer_workers(plan: Plan) -> Iterator[Plan]:
 
 
 def plain_names(plan: Plan) -> Plan:
-    """Rename keys to k0, k1 ... and whole numbers to 1, 2 ... in the order of their first use."""
+    """Rename keys to k0, k1 ... and integer values to 1, 2 ... in the order of their first use."""
     keys: dict[str, str] = {}
     values: dict[int, int] = {}
 
@@ -308,7 +308,7 @@ STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
 def calmer(plan: Plan) -> Iterator[Plan]:
     """Yield plans with less randomness in links, disks or clocks, or with default client options.
 
-    The first plan makes most of these changes together; each later plan makes one.
+    The first plan combines several such changes; each later plan has just one.
     """
     world, config = plan.world, plan.config
     calm = WorldOptions(nodes=world.nodes, node=world.node, network=STEADY, disk=_steady(world))

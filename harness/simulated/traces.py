@@ -14,7 +14,7 @@ from hearsay.system_under_test.gossip_raft.core.trace import TraceEvent
 _TWINS: Final[dict[type, Callable[..., NodeEvent]]] = {
     kind: getattr(trace, kind.__name__) for kind in get_args(TraceEvent)
 }
-"""Maps each kind of event to the ``NodeEvent`` that has the same name and fields, plus ``at``."""
+"""Maps each class of trace event to the ``NodeEvent`` class that is the same plus a timestamp."""
 
 
 def node_events(recorded: Sequence[tuple[int, TraceEvent]]) -> list[NodeEvent]:

@@ -55,7 +55,7 @@ class Proxied:
                 _, writer = await asyncio.open_connection(*self._proxies.address(CLIENTS, node))
                 writer.close()
             except OSError as error:
-                return f"clients do not reach {node}: {error}"
+                return f"clients cannot reach {node}: {error}"
         return None
 
     def _route(self, source: str, target: str) -> str:

@@ -156,7 +156,7 @@ class _Site:
         return self._named(f"{request.path_params['workload']}/{request.path_params['run']}")
 
     def _named(self, name: str) -> RunDirectory:
-        """Return the run ``name``; "latest/" and "latest-failed/" mean the runs they link to."""
+        """Return the run ``name``, following the symlinks "latest/" and "latest-failed/"."""
         links = {f"{LATEST}/": LATEST, f"{LATEST_FAILED}/": LATEST_FAILED}
         record = file_of(self._root, f"{links.get(name, name)}/run.json")
         if record is None:

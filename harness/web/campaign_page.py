@@ -88,6 +88,6 @@ def _ending(summary: Summary) -> str:
                 return "Time ran out before all failures were examined."
             return f"Time ran out; {left} of {summary.tasks:,} runs did not begin."
         case Ending.INTERRUPTED:
-            return f"Interrupted; the same command resumes it; {left} runs are left."
+            return f"Interrupted with {left} runs left; run the same command again to resume."
         case _:
             assert_never(summary.ending)

@@ -97,7 +97,7 @@ def page_of(run: RunDirectory) -> RunPage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ComparisonRow:
-    """One property of two runs.  ``differs`` is true if they differ in a way that matters."""
+    """One property of two runs.  ``differs`` ignores noise, such as different latencies."""
 
     name: str
     left: str

@@ -105,7 +105,7 @@ class ProgressReader:
         self._seconds: deque[tuple[int, bool]] = deque([(0, False)], maxlen=SECONDS_MAX)
 
     def look(self) -> Progress:
-        """Read what is new, and return the progress so far."""
+        """Read what the run has written since the last call, and return its progress so far."""
         # Look for the verdict first: then all that was written before it is read below.
         judged = self._run.verdict.exists()
         for line in self._journal.fresh_lines():
@@ -168,7 +168,7 @@ class ProgressReader:
         self._time = event.time
 
     def _reach(self, time: int) -> None:
-        """Add an empty counter for each new second up to ``time``."""
+        """Extend the per-second counts of ok operations with zeros, up to ``time``."""
         for _ in range(min(time // SECOND - self._time // SECOND, SECONDS_MAX)):
             self._seconds.append((0, bool(self._faults)))
 

@@ -32,7 +32,7 @@ def _environment() -> Environment:
 
 
 def _happened(sentence: str) -> str:
-    """Remove a prefix such as "Invalid: " from a sentence; the page shows that word separately."""
+    """Remove a leading verdict, such as "Invalid: ", because pages show the verdict separately."""
     word, _, rest = sentence.partition(": ")
     return rest if rest and word.lower() in WORDS else sentence
 

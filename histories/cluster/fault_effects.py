@@ -16,13 +16,13 @@ class Effect(Flag):
     NOTHING = 0
     """No known effect.  Histories of other tools have kinds of faults that are not listed here."""
     CUTS_LINKS = auto()
-    """Links carry nothing, in one direction at least."""
+    """Links are cut, in one direction or both."""
     DISTURBS_LINKS = auto()
     """Links are slow, lose, repeat or reorder messages, or refuse connections."""
     ENDS_PROCESS = auto()
     """The node's process ends when the fault begins."""
     MAY_END_PROCESS = auto()
-    """The node's process ends at some later moment, or never."""
+    """The node's process may end while the fault is active, but need not."""
     PAUSES_PROCESS = auto()
     SHIFTS_CLOCK = auto()
     """The node's clock jumps or runs at a wrong rate."""

@@ -5,8 +5,8 @@ without importing this module, so any implementation of Raft can use it.  Only t
 node is trusted, never the clocks of different nodes.
 
 A line is one JSON object: ``{"type": "appended", "at": 81200, "index": 3, ...}``.  Every event is
-written before its effect becomes visible outside the node, and ``persisted`` only after the disk
-has confirmed it.
+written before its effect becomes visible outside the node, and a "persisted" event only after the
+disk has confirmed the write.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from msgspec import Struct
 class TraceEvent(Struct, frozen=True, tag_field="type"):
     """The base of all events.
 
-    ``at`` is the time on the node's own monotonic clock, in nanoseconds.  It is for people: no
-    check relies on it.
+    ``at`` is the time on the node's own monotonic clock, in nanoseconds.  It is only for human
+    readers: no check relies on it.
     """
 
     at: int

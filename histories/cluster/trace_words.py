@@ -33,7 +33,7 @@ def describe_event(event: trace.NodeEvent) -> str:
             vote = f", vote {event.vote}" if event.vote else ""
             return (
                 f"made durable: log up to {event.last_index} of term {event.last_term},"
-                f" term {event.term}{vote}"
+                f" current term {event.term}{vote}"
             )
         case trace.PositionTold():
             return f"told others that its log ends at {event.last_index} of term {event.last_term}"

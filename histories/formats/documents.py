@@ -28,7 +28,7 @@ _BETWEEN_MAX: Final = 200
 
 
 class Chunk(NamedTuple):
-    """A run of complete values from a file: where it begins, its text, and the parsed values."""
+    """A piece of a file that holds whole values: where it begins, its text, and those values."""
 
     place: Place
     text: str
@@ -75,7 +75,7 @@ class Documents:
                 enough = 2 * len(text)
 
     def maps(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
-        """Yield all values with their numbers, from 0.  Raises the same errors as ``chunks``."""
+        """Yield (index, value) for each record of the file.  Raises the errors of ``chunks``."""
         return enumerate(chain.from_iterable(chunk.values for chunk in self.chunks(progress)))
 
     def place_of(self, number: int, field: str) -> Place:
@@ -100,7 +100,7 @@ class Documents:
 def _next(
     text: str, place: Place, closing: str, read: Callable[[str], list[Data]], *, is_last: bool
 ) -> tuple[Chunk, int, str]:
-    """Parse the complete values at the start of ``text``.  Return (chunk, end offset, closing).
+    """Parse the complete values that begin ``text``; return (them, end offset, new ``closing``).
 
     A file may wrap all its entries in one list. Then ``closing`` is the bracket that must end the
     file; otherwise it is "". Pass the returned ``closing`` to the next call. The list's opening
@@ -127,9 +127,10 @@ def _next(
 
 
 def _whole_values(text: str, end: int, read: Callable[[str], list[Data]]) -> tuple[list[Data], int]:
-    """Parse ``text[:end]`` with ``read``; return the values and the offset just past them.
+    """Parse the complete values that begin ``text``; return them and the offset just past them.
 
-    If that slice does not parse, take all complete values of ``text`` instead.
+    ``end`` is a guess at that offset, so ``read(text[:end])`` is tried first. If that fails, as
+    when the guess cuts a value in two, a slower scan finds the true offset.
     """
     try:
         return read(text[:end]), end

@@ -10,7 +10,8 @@ Data: TypeAlias = "bool | int | float | str | list[Data] | dict[Data, Data] | No
 """A value that EDN and JSON have in common.
 
 Keywords, symbols, characters and strings become strings.  Vectors, lists and sets become lists, and
-sets keep the order of the file.  A map's key that is itself a list or a map becomes its text.
+sets keep the order of the file.  A map's key that is itself a list or a map is converted to a
+string.
 """
 
 
@@ -21,7 +22,7 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     """One record of another tool's history file: an invocation or a completion.
 
     Attributes:
-        number: The index of the entry in the file, from 0.  Errors use it to find their line.
+        number: The index of the entry in the file, from 0.  It locates the entry in error messages.
         process: The logical client, 0 or more.  A client with a name is given a number.
         type: "invoke", "ok", "fail" or "info".
         f: The name of the function, "" if the file gives none.

@@ -52,7 +52,7 @@ def read_foreign(
 def _entries(
     documents: Documents, format_: str, jepsen: Jepsen, progress: Progress
 ) -> list[HistoryEntry]:
-    """Return the clients' entries.  Raises ``Strange`` and the errors of ``TextFile``."""
+    """Parse a file, and return its clients' entries.  A malformed record raises ``Strange``."""
     source = documents.source
     match format_:
         case "porcupine-json":

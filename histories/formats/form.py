@@ -33,7 +33,7 @@ class LeftOut(NamedTuple):
 
 
 class Unreadable(Exception):
-    """An entry does not fit the form.  ``field`` is the wrong field of the entry ("value", "f")."""
+    """An entry does not fit the form.  ``field`` names the offending field ("value", "f")."""
 
     def __init__(self, problem: str, entry: HistoryEntry, field: str = "value") -> None:
         super().__init__(problem)
@@ -58,12 +58,12 @@ class Vocabulary:
     steps: frozenset[str] = frozenset()
 
     def knows(self, call: Call) -> bool:
-        """Return whether the function of ``call``, and each of its steps, is allowed."""
+        """Return whether this vocabulary has the function of ``call``, and those of its steps."""
         function, *steps = functions_of(call)
         return function in self.functions and self.steps.issuperset(steps)
 
     def __str__(self) -> str:
-        """List the allowed calls, separated by commas; a transaction is "txn of read and write"."""
+        """List the allowed calls, such as "read, txn of read and write"."""
         steps = f"txn of {' and '.join(sorted(self.steps))}"
         return ", ".join(steps if f == "txn" else f for f in sorted(self.functions))
 

@@ -23,7 +23,7 @@ _ABORTED: Final = "-1"
 
 
 def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
-    """Return a completion for each transaction.
+    """Group the lines by transaction, and return one completion entry for each transaction.
 
     Each line must be one read or write, such as ``r(key,value,session,transaction)``. Any other
     line that is not blank raises ``Strange``.
@@ -57,6 +57,6 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
 
 
 def _with_nil(step: list[Data], written: set[tuple[int, int]]) -> list[Data]:
-    """Return ``step``, changed to a read of nil if it reads a 0 that no transaction wrote."""
+    """Turn a read of 0 into a read of nil if nobody wrote that 0: it is the initial value."""
     f, key, value = step
     return [f, key, None] if f == "r" and value == 0 and (key, 0) not in written else step

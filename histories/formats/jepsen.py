@@ -39,8 +39,8 @@ class Jepsen:
 
     Attributes:
         renamed: Maps function names in the file to the names to use instead.
-        clients: A negative placeholder for each client that has a name instead of a number.
-            ``numbered`` replaces it at the end, when it is known which numbers are free.
+        clients: A temporary, negative process number for each client that has only a name. The
+            function ``numbered`` assigns real ones once the whole file is read.
         nemesis: The entries of the nemesis that were read so far.
         fractional: The numbers of the entries with a fractional time, which is taken as seconds.
     """
@@ -51,7 +51,7 @@ class Jepsen:
     fractional: set[int] = field(default_factory=set)
 
     def entries(self, maps: Iterable[tuple[int, Data]]) -> Iterator[HistoryEntry]:
-        """Yield the entries of clients; add those of the nemesis to ``nemesis``.
+        """Yield the entries of clients; collect those of the nemesis in ``self.nemesis``.
 
         Args:
             maps: Consecutive records of the file, each with its index.  A record is a dict, or
@@ -133,7 +133,7 @@ class Jepsen:
 
 
 def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
-    """Convert a record of the nemesis process to an entry, unchecked: no verdict depends on it."""
+    """Convert a nemesis record to an entry.  It is not validated: no verdict depends on it."""
     time = entry.get("time")
     return HistoryEntry(
         number=number,
@@ -151,7 +151,10 @@ _FIELDS: Final = ("process", "type", "f", "time", "key")
 
 
 def _nanoseconds(time: Data) -> int | None:
-    """Convert a float time to nanoseconds: 1.5 is taken as seconds, but 2.0 is left as 2."""
+    """Convert a float time to nanoseconds; return ``None`` if it is not a finite float.
+
+    A time with a fraction (1.5) is assumed to be in seconds, a whole one (2.0) in nanoseconds.
+    """
     if not isinstance(time, float) or not math.isfinite(time):
         return None
     return int(time) if time.is_integer() else round(time * 1e9)
@@ -160,7 +163,7 @@ def _nanoseconds(time: Data) -> int | None:
 def numbered(entries: list[HistoryEntry]) -> list[HistoryEntry]:
     """Give an unused process number to each client that has a name instead of a number.
 
-    Until now, such clients have had negative placeholders (see ``Jepsen.clients``).
+    In ``entries``, such clients have temporary negative numbers (see ``Jepsen.clients``).
     """
     if min((entry.process for entry in entries), default=0) >= 0:
         return entries

@@ -1,4 +1,4 @@
-"""Write our histories as Jepsen's EDN, one map per line, like ``history.edn`` in its store."""
+"""Write our histories as EDN, one map per line, like the ``history.edn`` that Jepsen saves."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def jepsen_edn(history: History) -> Iterator[str]:
     Values are pairs ``[key value]``, as with ``jepsen.independent``. A compare-and-set that found
     another value is written as ``:fail``, and so is a put whose version did not match. An
     indeterminate call gets an ``:info`` completion at the end of the history. In a history with
-    transfers, each transaction is written as a ``:read`` of balances. In any other history with
+    transfers, each ``Txn`` is written as a ``:read`` of balances. In any other history with
     transactions, a single read, write or append becomes a ``:txn`` too. The sum that an increment
     returned is left out: Jepsen's entry has room only for the amount.
     """
@@ -114,9 +114,10 @@ def _of_op(op: Op, end: Nanos, *, is_bank: bool) -> Iterator[_Line]:
 
 
 def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
-    """Yield an ``:assign`` before each poll that does not continue where its process left off.
+    """Yield the extra ``:assign`` lines that make polls from an unexpected offset legal.
 
-    The ``:assign`` has an empty list of logs, so the process forgets its position in every log.
+    Jepsen's Kafka test expects a process to poll each log from where it last stopped. Our polls may
+    start anywhere. An ``:assign`` of no logs, just before such a poll, resets that expectation.
     """
     ends: dict[ProcessId, dict[str, int]] = {}
     for op in ops:

@@ -86,7 +86,11 @@ class LogFile:
         return re.compile((_LOGGED if self.logged else r"\s*") + _ENTRY)
 
     def _parts(self, number: int, line: str) -> re.Match[str] | None:
-        """Match a line as an entry; ``None`` if it must be skipped.  Raises MalformedHistory."""
+        """Split a line into the fields of an entry; return ``None`` for a line to skip.
+
+        A line that is neither an entry nor blank raises ``MalformedHistory``, unless
+        ``self.mixed``.
+        """
         parts = self._pattern.fullmatch(line)
         if parts is None and line.strip() and not self.mixed:
             raise self.source.broken(
@@ -119,7 +123,7 @@ def _is_nemesis(parts: re.Match[str]) -> bool:
 
 
 def _error(parts: re.Match[str], said: list[Data]) -> Data:
-    """Return the error of a log line, if any; some logs put it in the value's position."""
+    """Return the error of a log line, if any.  Some logs have it as the last of the values."""
     if parts["error"]:
         return parts["error"]
     return said[-1] if said and parts["type"] in {"fail", "info"} else None

@@ -29,12 +29,14 @@ _ENDED_BY: Final = {
     "strobe-clock": ("reset-clock",),
     "partition": ("heal",),
 }
-"""Maps each ``:f`` that starts a fault to those that stop it.  "stop-X" also stops "start-X"."""
+"""Maps each ``:f`` that starts a fault to those that stop it, apart from "start-X"/"stop-X"."""
 
 
 @dataclass(slots=True)
 class _Fault:
     """A fault whose entries are still being read.
+
+    Jepsen logs a nemesis action twice: when it is invoked, and when it completes.
 
     Attributes:
         begun: The first entry of the nemesis action that starts the fault.
@@ -66,7 +68,7 @@ def faults_of(
     Args:
         nemesis: The entries of the nemesis, in the order of the file.
         clients: The entries of the clients, in the order of the file. A fault's time is derived
-            from the client entry next to it, so there are no faults without them.
+            from the client entry next to it, so the result is empty if there are none.
         times: The times of the clients' entries.
     """
     if not clients:
@@ -99,7 +101,7 @@ def faults_of(
 def _moments(
     nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
 ) -> Iterator[Nanos]:
-    """Yield when each entry of the nemesis happened, on the clock of ``times``."""
+    """Yield when each entry of the nemesis happened, on the same time scale as the clients'."""
     numbers = [entry.number for entry in clients]
     for entry in nemesis:
         place = min(bisect_left(numbers, entry.number), len(clients) - 1)

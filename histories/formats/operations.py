@@ -122,7 +122,11 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
 def _operations(
     spans: Iterable[_Span], form: Form, free: int, left_out: Counter[str]
 ) -> Iterator[Op]:
-    """Yield the operations for the calls in ``spans``, numbering new processes from ``free``."""
+    """Yield the operations for the calls in ``spans``.
+
+    A client continues as a new process after an indeterminate call. ``free`` is the first unused
+    process number.
+    """
     successors: dict[int, int] = {}
     retired: set[int] = set()
     index = 0

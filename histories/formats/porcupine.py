@@ -31,17 +31,17 @@ _ITEM: Final = re.compile(
 )
 _WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
 _NUMBERED: Final = ("get", "put", "append")
-"""The functions that the numbers 0, 1 and 2 stand for in the models of MIT's course 6.5840."""
+"""The function names for the op codes 0, 1 and 2, as used in the labs of MIT's course 6.5840."""
 
 _UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
 _REFUSAL: Final = re.compile(r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject")
-"""Errors that prove that a call had no effect.  After any other error its outcome is unknown."""
+"""Matches errors that prove a call had no effect.  After any other, its outcome is unknown."""
 _READS: Final = frozenset({"get", "read"})
 _WRITES: Final = frozenset({"put", "write", "set", "append"})
 _LOOKUPS: Final = frozenset({"contains", "remove", "delete"})
 _TAKES: Final = frozenset({"dequeue", "pop"})
 _QUESTIONS: Final = _READS | _LOOKUPS | _TAKES
-"""The calls for which false is a real answer.  For all others it means that the call failed."""
+"""The calls for which false is a real answer.  For all others, false means that the call failed."""
 
 
 class Operation(NamedTuple):
@@ -59,18 +59,18 @@ class Operation(NamedTuple):
 
 
 def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
-    """Yield the operations of a JSON file.  Raises ``Strange`` if a value is malformed."""
+    """Convert (index, JSON record) pairs to operations.  A malformed record raises ``Strange``."""
     for number, value in maps:
         fields = _fields(value)
         called, returned = fields.get("call"), fields.get("return")
         if not is_integer(called) or not is_integer(returned):
-            raise Strange("an operation needs the fields Call and Return, in nanoseconds", number)
+            raise Strange("an operation needs the fields Call and Return (times in ns)", number)
         asked, told = _fields(fields.get("input")), fields.get("output")
         f = _first(asked, "op", "f", "kind", "type", "method")
         if is_integer(f) and 0 <= f < len(_NUMBERED):
             f = _NUMBERED[f]
         if not isinstance(f, str):
-            raise Strange("the field Op is missing: get, put, append, cas ...", number, "Input")
+            raise Strange("the field Op is missing; expected get, put, cas ...", number, "Input")
         key = _first(asked, "key", "k")
         outputs = _fields(told) if isinstance(told, dict) else {"value": told}
         client = fields.get("clientid")
@@ -114,8 +114,8 @@ def operations_on(page: Data, line: int) -> Iterator[Operation]:
 def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> list[HistoryEntry]:
     """Return an invocation and a completion for each operation, in the order of the calls.
 
-    Some programs record client 0 for every call, but a process can make only one call at a time.
-    So if any calls of a client overlap, each call of that client gets its own process.
+    Some test programs record client 0 for every call, but a process can make only one call at a
+    time. So if any calls of a client overlap, each call of that client gets its own process.
     """
     listed = sorted(operations, key=lambda operation: operation.called)
     overlapping = _overlapping(listed)
@@ -171,8 +171,8 @@ def _first(fields: Mapping[str, Data], *names: str) -> Data:
 def _versioned(fields: Mapping[str, Data]) -> Data:
     """Return the value in the "Input" or "Output" object of a Porcupine operation.
 
-    The result is [value, version] if the object has a version, [expected, new] for a
-    compare-and-set, and ``None`` if the key was not found.
+    Usually that is a plain value. It is [value, version] if the object has a version, [expected,
+    new] for a compare-and-set, and ``None`` if the key was not found.
     """
     if fields.get("exists") is False or fields.get("found") is False:
         return None
@@ -185,8 +185,7 @@ def _versioned(fields: Mapping[str, Data]) -> Data:
 def _answer(f: str, outputs: Mapping[str, Data]) -> Data:
     """Return the answer in the "Output" object of a call of the function ``f``.
 
-    A write has no answer, so it gives ``None``, unless its output is false: that means that it
-    failed, and gives ``False``.
+    For a write, return ``False`` if the output is false (the write failed), and ``None`` otherwise.
     """
     if f in _LOOKUPS:
         return _first(outputs, "found", "exists", "value", "v", "val")

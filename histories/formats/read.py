@@ -35,7 +35,7 @@ _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
 """Errors get a column only in lines of up to this many characters, since finding it is slow."""
 _SCANNED_FROM: Final = 2**24
-"""Journals of at least this many bytes are worth loading the compiled ``journal_scanner`` for."""
+"""The journal size, in bytes, from which it pays to load the compiled ``journal_scanner``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ def read_history(
 
 
 def opening_of(path: Path) -> Opened | None:
-    """Return the first event of a journal; ``None`` if the file does not begin with one.
+    """Return the ``Opened`` event on a journal's first line; ``None`` if there is no such event.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
@@ -168,7 +168,7 @@ def _journal(source: TextFile, progress: Progress) -> Reading:
 
 
 def _packed_journal(source: TextFile, progress: Progress) -> Reading:
-    """Unpack a journal into a temporary directory, and read it there."""
+    """Read a compressed journal, by unpacking it into a temporary directory."""
     with TemporaryDirectory() as directory:
         path = Path(directory) / "journal.jsonl"
         with path.open("w", encoding="utf-8") as stream:

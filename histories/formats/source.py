@@ -27,12 +27,12 @@ _UNPACKED_FREE: Final = 2**28
 _UNPACKED_TIMES: Final = 200
 """A file is refused if it unpacks to more than this many times its size.
 
-A file may always unpack to ``_UNPACKED_FREE`` bytes.
+Files that unpack to at most ``_UNPACKED_FREE`` bytes are exempt.
 """
 
 _JOURNAL: Final = "journal.jsonl"
 IN_STORE: Final = ("history.edn", "history.edn.gz", "history.txt", "jepsen.log", "latest")
-"""The names to look for among Jepsen's results, best first; "latest" links to a run directory."""
+"""The file names to try, in order, in a Jepsen store; "latest" links to a run directory."""
 
 Progress: TypeAlias = Callable[[int], None]
 """A callback that receives the number of bytes read since its last call."""
@@ -45,7 +45,7 @@ class Place(NamedTuple):
     column: int
 
     def after(self, text: str, end: int | None = None) -> Place:
-        """Return the place right after ``text[:end]``, given that ``text`` starts at this place."""
+        """Return the line and column right after ``text[:end]``, if ``text`` starts here."""
         end = len(text) if end is None else end
         lines = text.count("\n", 0, end)
         if not lines:
@@ -100,7 +100,7 @@ class TextFile:
             raise self._unreadable(error) from error
 
     def beginning(self, size: int) -> str:
-        """Return about the first ``size`` bytes as text, even if they are not valid text.
+        """Return the first ``size`` bytes as text, replacing any that are not valid UTF-8.
 
         Raises:
             UnreadableHistory: The file cannot be opened or read.

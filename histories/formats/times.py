@@ -25,11 +25,11 @@ from hearsay.histories.op import FOREVER
 SLACK_NS: Final = 1_000_000
 """The most, in nanoseconds, by which a timestamp may lag behind those of earlier entries.
 
-If one lags further, the order of the file is ignored, and only the timestamps count.
+Up to this lag, the order of the file still counts. Beyond it, only the timestamps do.
 """
 
 YEARS_NS: Final = 10**17
-"""About three years.  Larger times are taken for wall-clock times, and shifted to begin at 0."""
+"""About three years.  Larger times are read as wall-clock times, and shifted to begin at 0."""
 
 UNTIMED: Final = "The file gives no times: events are numbered in file order, from 0."
 
@@ -93,7 +93,8 @@ def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool)
     """Return the times to use when the timestamps, ``told``, contradict the order of the file.
 
     If they disagree by at most ``SLACK_NS``, the calls' intervals are widened to allow for both
-    orders. If they disagree by more, or ``in_order`` is false, only the timestamps count.
+    orders. If they disagree by more, or the order of the file means nothing (``in_order`` is
+    false), only the timestamps count.
     """
     own = _in_order_of_processes(entries, told)
     if not in_order:
@@ -140,11 +141,11 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
 def _widened(
     entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
 ) -> list[int]:
-    """Extend the calls' intervals: one precedes another only if file order and timestamps agree.
+    """Return a new time for each entry, so that calls overlap where their order is in doubt.
 
-    The result has a new time for each entry. An invocation moves back to the earliest timestamp
-    from there to the end of the file. A completion moves forward to the latest timestamp so far.
-    Neither moves past a neighbouring call of the same process.
+    The order is in doubt where the timestamps contradict the order of the file. So an invocation
+    moves back to the smallest timestamp of any later entry, and a completion moves forward to the
+    largest of any earlier entry. Calls of the same process never come to overlap.
 
     ``own`` has the time of each entry, and ``latest`` the running maximum of ``own``.
     """

@@ -1,4 +1,4 @@
-"""The base classes of all faults: what a fault hits and needs, and how to inject and undo it."""
+"""The base classes of all faults.  A fault picks its nodes or links, and can be done and undone."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     Attributes:
         needs: The capabilities that a system must have for the fault to be injected and undone.
         nodes_min: The size of the smallest cluster in which it can be injected.
-        silences: True if the node serves no requests while the fault is active, or may stop at any
+        silences: True if the fault keeps the node from serving requests, or may do so at any
             moment.
         removes: True if the node does not belong to the cluster while the fault is active.
         hits_stopped: True if the fault may also hit a node that is not running.
@@ -88,7 +88,7 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
         raise NotImplementedError
 
     async def do(self, links: frozenset[Link], system: Any) -> Evidence:
-        """Inject the fault into ``links``, and return once it is active."""
+        """Inject the fault into ``links``; once it is active, return a record of what was done."""
         raise NotImplementedError
 
     async def undo(self, links: frozenset[Link], system: Any) -> Evidence:
@@ -101,7 +101,7 @@ class LinkFault(Struct, frozen=True, tag_field="kind"):
     def unsuited(self, system: Any) -> str | None:
         """Return why the fault cannot work on ``system``, or ``None`` if it can.
 
-        This covers reasons other than a missing interface; ``self.needs`` lists the interfaces.
+        It need not check that the system has the interfaces in ``self.needs``.
         """
         del system
         return None

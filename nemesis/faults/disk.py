@@ -93,7 +93,7 @@ class TearLog(EndingFault, frozen=True, tag="tear-log"):
 class DiskConditionFault(NodeFault, frozen=True):
     """The base of faults that impose a condition on the target's disks.
 
-    They are undone by lifting the condition, and by restarting the process if it has ended.
+    They are undone by lifting the condition, and by restarting the node's process if it has ended.
     """
 
     needs: ClassVar[tuple[type, ...]] = (DiskFaulty, Killable)

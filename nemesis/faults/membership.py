@@ -1,4 +1,4 @@
-"""The faults of membership and leadership."""
+"""The faults that change the cluster's membership or its leader."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class _Replaceable(Reconfigurable, DiskFaulty, Killable, Protocol): ...
 
 
 class ReplaceNode(NodeFault, frozen=True, tag="replace-node"):
-    """A fault that replaces the target's machines by empty ones, one after the other.
+    """A fault that replaces each targeted node by an empty one, one node after the other.
 
     Each node is removed from the cluster, its process is ended, and its data is deleted. Undoing
     the fault starts the node with an empty disk and adds it to the cluster again.

@@ -63,7 +63,7 @@ class Imposed(LinkFault, frozen=True):
 
 
 class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
-    """The base class of partitions; ``how`` is the links' condition, by default a silent cut."""
+    """The base class of partitions.  They cut links, unless ``how`` names another condition."""
 
     nodes_min = 2
 
@@ -79,16 +79,16 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
         return Evidence(where if self.how == CUT else f"{said.words}: {where}")
 
     def in_words(self, shape: str) -> str:
-        """Describe the partition: the text ``shape``, plus the links' condition unless cut."""
+        """Return ``shape`` ("isolate the leader"), plus any condition other than a cut."""
         return (
             shape
             if self.how == CUT
-            else f"{shape}; instead of cutting links: {describe_condition(self.how)}"
+            else f"{shape}; links are degraded, not cut: {describe_condition(self.how)}"
         )
 
 
 class LeaderSide(Enum):
-    """The side of a partition on which the leader is put.
+    """The side of a partition on which the leader is put: the minority, the majority, or any.
 
     If both halves have the same size, the one that is recorded as the fault's target counts as the
     minority.
@@ -145,7 +145,7 @@ class MajoritiesRing(Partition, frozen=True, tag="majorities-ring"):
 
 
 class Bridge(Partition, frozen=True, tag="bridge"):
-    """A partition into two halves, and one random node that hears both."""
+    """A partition in which one random node stays connected to all; the rest split into halves."""
 
     nodes_min = 3
 
@@ -299,8 +299,8 @@ class SlowLinks(Imposed, frozen=True, tag="slow"):
 class Impair(Imposed, frozen=True, tag="impair"):
     """A fault that imposes the condition ``what`` on all links of the target's nodes.
 
-    That includes links with clients, unless the condition duplicates requests: clients rely on
-    their transport never doing so (law 2 of ``ClientSession``).
+    That includes links with clients, unless the condition duplicates requests: clients assume that
+    a request never arrives twice (law 2 of ``ClientSession``).
     """
 
     target: Target
@@ -395,9 +395,10 @@ def _shuffled(scene: Scene) -> list[NodeId]:
 def _with_leader(
     order: list[NodeId], side: LeaderSide, leader: NodeId | None
 ) -> tuple[list[NodeId], str]:
-    """Move the leader to the half of ``order`` that ``side`` names.
+    """Arrange the nodes so that the leader lands on the requested side of a split into halves.
 
-    Return the new order, and a note for the journal that says where the leader was put.
+    The front of the list becomes the minority, and the back the majority. Return the new list, and
+    a note for the journal that says where the leader was put.
     """
     if side is LeaderSide.ANY:
         return order, ""

@@ -74,7 +74,7 @@ class Pause(NodeFault, frozen=True, tag="pause"):
     async def undo(self, nodes: Sequence[NodeId], system: Pausable) -> Evidence:
         silent = [Evidence(effect=await system.resume(node)) for node in nodes]
         effect = together(silent).effect
-        spoke = ", but the pause did not stop their messages" * (effect is False)
+        spoke = ", but they kept sending while paused" * (effect is False)
         return Evidence(f"resumed {', '.join(nodes)}{spoke}", effect)
 
 

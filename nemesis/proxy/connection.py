@@ -79,7 +79,7 @@ class _Pipe:
     def swallows(self) -> bool:
         """Return whether incoming data is dropped, because the link is cut or half-open.
 
-        Half-open (``deserted``) means that we reset the sink socket without telling the source.
+        Half-open (``self.deserted``) means that we reset the receiver without telling the sender.
         """
         return self.gate.cut or self.deserted
 
@@ -111,7 +111,7 @@ class _Pipe:
             self.end(_Ending.CLOSED)
 
     def read_pending(self) -> None:
-        """Read from the source right now, without waiting for the event loop to report data."""
+        """Read from the source socket now, without waiting for the event loop to report data."""
         if not self._source.closed and self._source.ready and not self._ended:
             self.readable()
 
@@ -165,7 +165,7 @@ class _Pipe:
         self.flush()
 
     def end(self, ending: _Ending) -> None:
-        """Record that the source closed or was reset; the sink is told after the buffered data."""
+        """Record that the sender closed or reset; pass that on once the buffered data is sent."""
         self._ended = True
         self._source.watch_read(None)
         if self.swallows:
@@ -340,14 +340,14 @@ class Connection:
     def desert(self, gate: Gate) -> None:
         """Make the connection half-open: reset one end, and do not tell the other.
 
-        ``gate`` stands for a one-way link from A to B. The end at B is reset.
+        The end that is reset is the one that receives through ``gate``.
         """
         (self.forward if gate is self.forward.gate else self.backward).desert()
 
     # --- calls -----------------------------------------------------------------------
 
     def put_into_relay(self, pipe: _Pipe, data: memoryview) -> None:
-        """Pass ``data``, read by ``pipe``, through the relay that injects faults of calls.
+        """Pass ``data``, read by ``pipe``, through the relay, which tampers with single RPCs.
 
         The relay splits the bytes into calls, and may drop, repeat or delay each. Its output is
         then sent to the client and the server.
@@ -401,7 +401,7 @@ class Connection:
     # --- its end ---------------------------------------------------------------------
 
     def lose(self, end: Endpoint) -> None:
-        """Close a socket whose peer reset or refused it; tell the other side if possible."""
+        """Close one of the two sockets after a reset or refusal; reset the other if possible."""
         end.abort()
         outgoing, incoming = (
             (self.forward, self.backward) if end is self._near else (self.backward, self.forward)

@@ -38,7 +38,7 @@ UNDER_WAY_S: Final = 0.5
 """A paused node's earlier messages may still arrive for this many seconds after the pause."""
 
 MAIN: Final = ""
-"""The default service name, for nodes that listen on only one port."""
+"""The default name of a node's port ("service"), for nodes that listen on only one."""
 
 Opener: TypeAlias = Callable[[socket.socket], str | None]
 """A function that returns which node opened an accepted socket, or ``None`` if unknown."""
@@ -52,9 +52,9 @@ class _Imposed:
     condition: Condition
     before: dict[Link, LinkCounts]
     timer: asyncio.TimerHandle | None = None
-    """The timer that begins the next period, if the condition is a ``Flapping``."""
+    """The timer for the next period of a flapping link, in which it is cut or restored."""
     cuts: bool = False
-    """True while a ``Flapping`` has the links cut."""
+    """True while flapping links are in a period in which they are cut."""
 
 
 class ProxyLayer:
@@ -67,13 +67,13 @@ class ProxyLayer:
 
     A node may have several services, each at a port of its own; they share the links of their node.
     If nodes exchange addresses, each service needs an address that is the same for all callers
-    (``shared_address``). The layer then finds out who connects, and uses the proxy of that pair.
+    (``shared_address``). The layer then finds out who is connecting, and uses that caller's proxy.
 
     Every change takes effect before its method returns, and no method suspends.  After a ``Cut`` no
-    byte is passed on, whether it was buffered here or arrives later.  The target may still read
-    what the kernel accepted before the cut: the content of its receive buffer and, if that is full,
-    one more segment (64 KiB at most). The layer belongs to the event loop that runs when it is
-    made.
+    byte is passed on, whether it was buffered here or arrives later.  The receiver may still read
+    what the operating system accepted before the cut: the content of its receive buffer and, if
+    that is full, one more segment (64 KiB at most). The layer belongs to the event loop that runs
+    when it is made.
     """
 
     def __init__(
@@ -138,7 +138,7 @@ class ProxyLayer:
         self.close()
 
     def _share(self, node: str, service: str, rng: random.Random) -> None:
-        """Create the address at which everybody, including ``node`` itself, reaches ``service``."""
+        """Create one address at which all callers, even ``node`` itself, reach its ``service``."""
         alone = Link(node, node)
         self._proxies[alone, service] = Proxy(Gate(alone, rng), Gate(alone, rng), listens=False)
         admit = partial(self._admit, node, service)
@@ -152,8 +152,8 @@ class ProxyLayer:
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
 
-        The address stays the same for the life of the layer. ``service`` defaults to the first
-        service; if ``source`` is a node, only the first service has such an address.
+        The address stays the same for the life of the layer. ``service`` names one of the target's
+        ports, by default the first. Only clients have such an address for the other ports.
         """
         return self._proxy(Link(source, target), service).address
 
@@ -207,11 +207,10 @@ class ProxyLayer:
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Impose ``condition`` on ``links``, in addition to the conditions already active there.
 
-        A ``Cut`` is silent: connections are still accepted. While the link to the target is cut,
-        the proxy does not connect to the target; while the link back is cut, it discards the
-        target's data. Some conditions drop or delay single calls. They begin by breaking the
-        connections whose calls are not yet being parsed, because parsing must start at a
-        connection's first byte.
+        A ``Cut`` is silent: connections are still accepted. While the link from caller to server is
+        cut, the proxy does not connect to the server; while the link back is cut, it discards the
+        server's data. A condition that drops or delays single RPCs first breaks all connections
+        that are not yet being parsed, because parsing must start at a connection's first byte.
         """
         gates = [self._gate(link) for link in sorted(frozenset(links))]
         imposed = _Imposed(
@@ -316,14 +315,14 @@ class ProxyLayer:
     def _accept_shared(self) -> None:
         """Accept the connections that are waiting at the ports of ``shared_address``.
 
-        Call this just before lifting a condition, so that it still affects the connections that
-        were opened while it was active.
+        Call this just before lifting a condition, so that connections opened during the fault do
+        not escape it.
         """
         for listener in self._shared.values():
             listener.accept()
 
     def _flap(self, imposed: _Imposed, flapping: Flapping, period: int) -> None:
-        """Begin period number ``period`` of a ``Flapping``: cut or restore its links."""
+        """Cut or restore flapping links as the given period requires; schedule the next period."""
         if (cuts := flapping.cuts_in(period)) != imposed.cuts:
             imposed.cuts = cuts
             gates = [self._gate(link) for link in sorted(imposed.links)]

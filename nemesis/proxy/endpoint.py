@@ -74,7 +74,7 @@ class Endpoint:
             self._loop.add_writer(self._descriptor, callback)
 
     def close(self) -> None:
-        """Close the connection (FIN) after the kernel has sent what it still holds."""
+        """Close the connection (FIN); the operating system first sends what it has buffered."""
         if self.closed:
             return
         self.watch_read(None)

@@ -57,7 +57,7 @@ _MEDDLED: Final = {
 def evidence_of(condition: Condition, since: Sequence[LinkCounts]) -> Evidence:
     """Describe the effect of ``condition`` on its links.
 
-    ``since`` has one item per link: what was counted there while the condition was active.
+    ``since`` has the counts of each link since the condition was imposed.
     """
     met = any(getattr(did, name) for did in since for name in _proofs(condition))
     return Evidence(summary(since), effect=True) if met else UNMET

@@ -35,7 +35,7 @@ class LinkCounts:
     """Counts of what happened on one link.
 
     Attributes:
-        bytes_passed: Bytes given to the target's kernel.
+        bytes_passed: Bytes written to the target's socket.
         bytes_dropped: Bytes that were lost in a cut, or sent on a half-open connection.
         bytes_delayed: Bytes delayed by latency or a rate limit, even if they were dropped later.
         ends_delayed: Connection closes that were delivered late.
@@ -49,8 +49,8 @@ class LinkCounts:
             it.
         requests_dropped, requests_repeated, requests_delayed, requests_overtaken, requests_failed:
             Requests from the link's source that a fault dropped, repeated, and so on.
-        replies_dropped: Replies lost because of a condition on this link: replies to the source's
-            calls (``DROP_REPLY``), or replies that the source sent (``Weather``).
+        replies_dropped: Replies lost because of a condition on this link. ``DROP_REPLY`` drops
+            replies to the link's source; random loss (``Weather``) drops replies from it.
         replies_delayed: Replies of the link's source that were delayed.
     """
 
@@ -85,7 +85,7 @@ class Gate:
     to B, and none from B to A.
 
     ``is_plain`` is true if the link is not cut, slow or throttled. ``heard_at`` is the event loop's
-    time at which the source last sent anything while the link was plain.
+    time at which A last sent anything while the link was plain.
     """
 
     __slots__ = (
@@ -180,11 +180,11 @@ class Gate:
         return hold
 
     def hold_end_s(self, now: float) -> float:
-        """Return how many seconds to wait before passing on a close that arrives at ``now``."""
+        """Return for how many seconds to hide from the receiver that the sender has just closed."""
         self.counts.ends_delayed += bool(self._slow_close_s)
         return self.hold_s(0, now) + self._slow_close_s
 
     @property
     def snapshot(self) -> LinkCounts:
-        """Return a copy of the counts."""
+        """Return a copy of this link's counters."""
         return self.counts - LinkCounts()

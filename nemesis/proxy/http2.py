@@ -1,4 +1,4 @@
-"""One side of a relayed HTTP/2 connection (RFC 9113): frames in, frames out, flow control.
+"""One side of a relayed HTTP/2 connection (RFC 9113): its framing and flow control.
 
 It is pure: callers feed bytes in and take bytes out.  It has only what a relay needs: priorities,
 pushes and frames of unknown kinds are dropped, as the standard allows.
@@ -116,8 +116,8 @@ class Outflow:
     """The queue of headers, data and resets that we send on one HTTP/2 stream.
 
     They are sent in order, as far as flow control allows. Nothing is sent before the stream is
-    opened (``stream`` is 0 until then), or while the caller sets ``held`` to delay it. Anything
-    added after the end of the stream is dropped.
+    opened (``stream`` is 0 until then), or while ``held`` is true. Anything added after the end of
+    the stream is dropped.
     """
 
     __slots__ = ("_closed", "_hop", "_items", "_window", "held", "stream")
@@ -150,7 +150,7 @@ class Outflow:
         return had
 
     def release(self) -> None:
-        """End a deliberate delay (``held``), and send what was queued meanwhile."""
+        """Stop delaying this stream, and send what was queued meanwhile."""
         self.held = False
         self.flush()
 
@@ -315,7 +315,7 @@ class Hop:
         return sum(flow.drop_waiting() for flow in self.flows.values()) > 0
 
     def grant(self, stream: int, size: int) -> None:
-        """Allow the peer to send ``size`` bytes more, on one stream or (if 0) on the connection."""
+        """Allow the peer to send ``size`` more bytes on a stream; stream 0 means the connection."""
         self.say(WindowUpdateFrame(stream, size))
 
     def say_headers(self, stream: int, headers: Sequence[Header], *, end: bool) -> None:

@@ -72,7 +72,7 @@ class LineRelay:
         self.let_go(float("inf"))
 
     def drop_held(self, *, to_server: bool) -> bool:
-        """Drop everything held back in one direction.  Return whether there was anything."""
+        """Drop the lines being delayed in one direction.  Return whether there were any."""
         before = len(self._late)
         self._late = [message for message in self._late if message.to_server != to_server]
         return len(self._late) < before

@@ -36,7 +36,7 @@ class Listener:
         try:
             self._socket = socket.create_server((LOOPBACK, 0), backlog=_BACKLOG)
         except OSError as error:
-            raise ProxyUnavailable(f"no listener for {purpose}: {error}") from error
+            raise ProxyUnavailable(f"cannot open a port for {purpose}: {error}") from error
         self._socket.setblocking(False)
         self.address: Final[Address] = self._socket.getsockname()
         self._loop.add_reader(self._socket, self.accept)

@@ -24,8 +24,8 @@ class InnerCall(NamedTuple):
 class Multiplexed(Protocol):
     """The interface to a system's format for packing many calls into the messages of one stream.
 
-    A reply has the same number as its request. The system must not use numbers from ``COPY``
-    upward, which the relay gives to duplicated requests.
+    Each request has a number, which its reply repeats. Numbers from ``COPY`` upward are reserved
+    for the duplicate requests that the relay injects.
     """
 
     def carries(self, method: str) -> bool:

@@ -81,7 +81,7 @@ class _Call:
 
 @dataclass(slots=True, eq=False)
 class _Shared:
-    """The state of a multiplexed stream: each of its messages packs several calls."""
+    """The proxy's state for a gRPC stream that packs several calls into each message."""
 
     requests: MessageSplitter = field(default_factory=MessageSplitter)
     replies: MessageSplitter = field(default_factory=MessageSplitter)
@@ -93,7 +93,7 @@ class _Shared:
 class _Waiting:
     """A postponed send: the callback ``go`` is called at the time ``due``, in seconds.
 
-    If ``overtaken`` is set, ``go`` is called earlier, as soon as a later request has been sent.
+    If ``overtaken`` is set, the wait also ends as soon as a newer request has been sent.
     """
 
     due: float
@@ -124,12 +124,12 @@ class ConnectionRelay:
         self._first = {True: bytearray(), False: bytearray()}
         self._calls: dict[int, _Call] = {}
         self._answered: dict[int, tuple[int, _Call]] = {}
-        """Maps the number of each stream to the server to (client's stream number, call).
+        """The streams that we opened to the server: stream ID -> (client's stream ID, call).
 
-        The client's number is 0 if the stream carries a duplicate request that we injected.
+        The client's stream ID is 0 if the stream carries a duplicate request that we injected.
         """
         self._forgotten_last = 0
-        """The highest client-side number of any stream that was removed from ``_answered``."""
+        """The highest of the client's stream IDs among finished calls; needed to relay GOAWAY."""
         self._server_leaves = False
         """True if the server has sent GOAWAY, so that no more streams may be opened."""
         self._inflows: dict[int, Inflow] = {}
@@ -204,8 +204,9 @@ class ConnectionRelay:
         """Translate the last stream number in the server's GOAWAY to the client's numbering.
 
         A gRPC client assumes that streams with higher numbers were not executed, and retries them.
-        So the result must be at least the number of every call that the server may have executed.
-        That includes finished calls, because we may have delayed or dropped their answers.
+        So the result must be at least the stream number of every call that the server may have
+        executed. That includes finished calls, because we may have delayed or dropped their
+        answers.
         """
         heard = [number for stream, (number, _) in self._answered.items() if stream <= last]
         return max([self._forgotten_last, *heard])
@@ -226,9 +227,9 @@ class ConnectionRelay:
         self._let_go(list(self._waiting))
 
     def _overtake(self, before: list[_Waiting]) -> None:
-        """Send the requests that were held back for reordering: a later one has just passed.
+        """Send the requests that were waiting to be overtaken, now that a newer one has passed.
 
-        ``before`` lists the sends that were already waiting when the later request arrived.
+        ``before`` is the list of postponed messages as it was when the newer request arrived.
         """
         self._let_go([waiting for waiting in before if waiting.overtaken])
 
@@ -239,7 +240,7 @@ class ConnectionRelay:
             waiting.go()
 
     def drop_held(self, *, to_server: bool) -> bool:
-        """Drop everything held back in one direction.  Return whether there was anything."""
+        """Drop all that is delayed or queued in one direction.  Return whether there was any."""
         lost = [waiting for waiting in self._waiting if waiting.to_server == to_server]
         self._waiting = [waiting for waiting in self._waiting if waiting.to_server != to_server]
         return (self._server if to_server else self._client).drop_waiting() or bool(lost)
@@ -301,6 +302,7 @@ class ConnectionRelay:
         """Open a stream to the server for ``call``.
 
         ``number`` is the client's stream number, or 0 if we are injecting a duplicate request.
+        ``flow`` has the data queued so far, if the request was delayed.
         """
         if flow is None:
             flow = Outflow(self._server)
@@ -421,7 +423,7 @@ class ConnectionRelay:
     # --- replies -----------------------------------------------------------------------
 
     def _reply_to(self, frame: Frame) -> _Call | None:
-        """Return the call that ``frame`` answers; ``None`` for duplicates and unknown streams."""
+        """Return the call that ``frame`` answers; ``None`` if unknown, or a duplicate we sent."""
         number, call = self._answered.get(frame.stream_id, (0, None))
         return call if number else None
 

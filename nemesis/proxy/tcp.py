@@ -17,8 +17,9 @@ from hearsay.nemesis.proxy.relay import ConnectionRelay
 class Proxy:
     """Forwards accepted connections to a target address, which ``retarget`` can change.
 
-    ``forward`` is the gate for bytes from the caller, ``backward`` for bytes to the caller. The
-    proxy starts no task: all bytes move in callbacks of the running event loop.
+    A ``Gate`` holds the faults of a one-way link: ``forward`` for bytes from the caller,
+    ``backward`` for bytes to the caller. The proxy starts no task: all bytes move in callbacks of
+    the running event loop.
     """
 
     def __init__(
@@ -54,7 +55,7 @@ class Proxy:
     @property
     def address(self) -> Address:
         """Return the host and port of the proxy's own listener."""
-        assert self._listener is not None, "this proxy has no listener of its own"
+        assert self._listener is not None, "a proxy made with listens=False has no address"
         return self._listener.address
 
     def retarget(self, host: str, port: int) -> None:
@@ -71,7 +72,7 @@ class Proxy:
 
     @property
     def held_bytes(self) -> int:
-        """Return how many bytes all connections hold back now, in both directions."""
+        """Return how many bytes are buffered in all connections now, in both directions."""
         return sum(c.forward.held_bytes + c.backward.held_bytes for c in self._connections)
 
     def drop_held(self) -> None:
@@ -82,7 +83,7 @@ class Proxy:
     def desert(self, gate: Gate) -> None:
         """Make all connections half-open: reset one end of each, and do not tell the other.
 
-        ``gate`` stands for a one-way link from A to B. The ends at B are reset.
+        The end that is reset is the one that receives through ``gate``.
         """
         for connection in self._each():
             connection.desert(gate)
@@ -97,8 +98,9 @@ class Proxy:
     def tell_calls_apart(self) -> None:
         """Break the connections whose calls are not being parsed, so that clients reconnect.
 
-        Faults of single calls need a parser (a *relay*) that has seen the connection from its first
-        byte. Connections on a cut or half-open link are broken only when the link is restored.
+        To drop or delay one RPC, the proxy must parse its connection from the first byte, which it
+        can do only for a new connection. On a cut or half-open link, the break comes when the link
+        is restored.
         """
         for connection in self._each():
             if connection.relay is None:
@@ -106,7 +108,7 @@ class Proxy:
                 self._mend(connection)
 
     def swallow_pending(self) -> None:
-        """Read and drop the data that is waiting in the kernel, just before a cut is lifted.
+        """Read and drop the data that is waiting in the sockets, just before a cut is lifted.
 
         It would be delivered late otherwise, although it was sent during the cut.
         """

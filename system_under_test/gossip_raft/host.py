@@ -157,7 +157,7 @@ class Host:
             self._running = False
 
     def _proceed(self, node: Node, now: Nanos | None) -> None:
-        """Carry out the node's effects, then give it new input; repeat until neither is left."""
+        """Carry out the node's effects and give it new input, until no effects or input remain."""
         while True:
             for effect in self._effects:
                 match effect:
@@ -227,7 +227,7 @@ class Host:
 
 
 def _refusal_of(message: Message, waiting: int) -> Message:
-    """Refuse a client's ``message`` because ``waiting`` others already wait for the disk.
+    """Refuse a client's ``message`` as overload; ``waiting`` is the number of queued messages.
 
     The refusal reveals no state of the node, so it need not wait for the disk itself.
     """

@@ -56,7 +56,8 @@ class Storage(Protocol):
         """Return the durable state.
 
         Raises:
-            DamagedStorage: The node must not start (PROTOCOL rule 12).
+            DamagedStorage: Data that was durable is damaged, so the node must not start (PROTOCOL
+                rule 12).
         """
 
     def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
@@ -66,8 +67,8 @@ class Storage(Protocol):
         is never called and the node stops, because a failed fsync must not be retried.
 
         Raises:
-            SyncFailed: The write failed during this call. Later failures are reported in other
-                ways.
+            SyncFailed: The write failed during this call. A failure after it returns is reported by
+                the implementation, for example to an error callback.
         """
 
 

@@ -138,7 +138,7 @@ class ChildProcess:
             if not ready:
                 await self.kill()
         if not self.running:
-            raise self._failed("ended as soon as it was ready")
+            raise self._failed("exited right after it became ready")
         if self._obeys:
             self._hearing = asyncio.get_running_loop().create_task(self._hear(process))
         self._asked_to_end = False
@@ -215,7 +215,7 @@ class ChildProcess:
         """Stop the process and its descendants (SIGSTOP); return when none of them runs.
 
         Raises:
-            ProcessFailed: It is not running, or ended, or one of them does not stop.
+            ProcessFailed: The process is not running, or it or a descendant does not stop.
         """
         pid = self.pid
         try:

@@ -1,4 +1,4 @@
-"""Find out which node opened a connection to us, from who owns its other end (Linux only).
+"""Find out which node opened a connection to us, by finding its socket's process (Linux only).
 
     accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
 
@@ -83,7 +83,7 @@ def _holds(process: Path, link: str) -> bool:
 
 
 def _inode_of_other_end(accepted: socket.socket) -> int | None:
-    """Ask the kernel for the inode of the socket that connected to ``accepted``."""
+    """Ask Linux for the inode of the socket that connected to ``accepted``."""
     try:
         ends = accepted.getpeername(), accepted.getsockname()
         ports = struct.pack(">HH", ends[0][1], ends[1][1])

@@ -32,7 +32,7 @@ def read_as_owner(process: Path, read: Callable[[Path], Answer]) -> Answer:
 
 @contextmanager
 def seeing_files_as(uid: int, gid: int) -> Iterator[None]:
-    """Let the calling thread, and no other, use files with the rights of this user.
+    """Give the calling thread, and no other, the file permissions of this user and group.
 
     This has no effect unless we are root.
     """

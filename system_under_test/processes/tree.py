@@ -28,7 +28,7 @@ _STOPPED: Final = _ENDED | frozenset("Tt")
 
 @dataclass(frozen=True, slots=True)
 class TreeProcess:
-    """One process of a tree.
+    """One member of a process tree.
 
     ``started`` is its start time in clock ticks since boot. This distinguishes it from a later
     process that reuses the PID.
@@ -95,7 +95,11 @@ def kill(root: int) -> None:
 
 
 def end(members: Iterable[TreeProcess]) -> None:
-    """Kill these processes (SIGKILL); return when none of them is left. Raise as ``kill`` does."""
+    """Kill these processes (SIGKILL); return when none of them is left.
+
+    Raises:
+        ProcessFailed: One of them survives, or we lack permission to signal it.
+    """
     left = list(members)
     for _ in range(LOOKS_MAX):
         left = [member for member in left if lives(member)]

@@ -1,4 +1,4 @@
-"""Random histories of a register: a correct one, one that errs, and pure nonsense."""
+"""Random histories of a register: correct ones, slightly wrong ones, and pure nonsense."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Shape:
 
     ``values`` is the number of distinct values, ``None`` to make every written value unique.
     ``spread`` is the longest time that an operation takes, in units of the longest pause between
-    two calls.
+    two calls. ``unknown`` and ``failed`` are the probabilities of those outcomes.
     """
 
     ops: int
@@ -51,7 +51,7 @@ class _Attempt:
 
 
 def correct_history(rng: random.Random, shape: Shape) -> History:
-    """Make what clients of a correct register see, which is linearizable by construction.
+    """Make a random history of a correct register; it is linearizable by construction.
 
     Operations take effect at one instant within their interval. Those with an unknown outcome may
     take effect long after their process gave up, or never; failed ones never do.

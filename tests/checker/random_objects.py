@@ -58,12 +58,12 @@ from tests.checker.sequential import (
 
 KEY: Final = "k0"
 Choose: TypeAlias = Callable[[random.Random, State, Iterator[int], int], Call]
-"""Chooses a call for a process, given the state and an iterator of fresh elements."""
+"""A function (rng, the object's state, unused elements, process) that returns the next call."""
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """An object to test: its model, its calls, and its behavior."""
+    """An object to test against ``model``: ``choose`` picks its calls, ``run`` executes them."""
 
     model: Model[State]
     choose: Choose
@@ -101,7 +101,7 @@ def correct_history(rng: random.Random, shape: Shape, subject: Subject) -> Histo
 
 
 def spoiled_history(rng: random.Random, shape: Shape, subject: Subject) -> History:
-    """Make a correct history with up to three answers replaced: it may be linearizable or not."""
+    """Make a correct history, then falsify up to three answers; it may still be linearizable."""
     ops = list(correct_history(rng, shape, subject).ops)
     for _ in range(rng.randrange(1, 4)):
         one, other = rng.choice(ops), rng.choice(ops)

@@ -47,7 +47,7 @@ class _Plain:
 
 @dataclass(frozen=True, slots=True)
 class Sequential(_Plain):
-    """A model defined by ``run``, a function that executes one call on a state (a tuple)."""
+    """A model whose field ``run`` is a function that executes one call on a state (a tuple)."""
 
     name: str
     initial: State
@@ -116,7 +116,7 @@ def _run_set(state: State, call: Call) -> tuple[Answer, State] | None:
 
 
 def _same_text(call: Call, given: Answer, right: Answer) -> bool:
-    """Compare answers; nil is the same as the empty text."""
+    """Return whether two answers are equal, counting nil as the empty string."""
     return [value or "" for value in given] == [value or "" for value in right]
 
 

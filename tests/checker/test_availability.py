@@ -47,14 +47,14 @@ def fault(
 
 
 def kinds(story: Story, events: Sequence[Event]) -> set[str]:
-    """Return the kinds of the anomalies in ``story``, which ends at 1000."""
+    """Return the kinds of the anomalies that ``found`` returns."""
     return {anomaly.kind for anomaly in found(story, events)}
 
 
 def found(story: Story, events: Sequence[Event]) -> tuple[Anomaly, ...]:
-    """Return the anomalies in ``story``, which ends at 1000.
+    """Check the availability of a run that ends at 1000 ns, and return the anomalies.
 
-    Each must say which rule was broken, and if a node broke it, which one and when.
+    Assert that each anomaly names the broken rule, at least one node, and a time.
     """
     end = Note(time=Nanos(1000), text="the end")
     verdict = check_availability([*events, end], story, PATIENCE)
@@ -241,7 +241,7 @@ def test_a_leader_may_go_if_those_whom_it_still_heard_are_taken_away() -> None:
 
 def test_time_outs_are_drawn() -> None:
     def campaigns(waits: Sequence[int]) -> list[NodeEvent]:
-        """Return the trace of a node that loses every election; ``waits`` are the gaps between."""
+        """Return the trace of a node that campaigns in vain after each pause in ``waits``."""
         events: list[NodeEvent] = [booted()]
         at = 0
         for term, wait in enumerate(waits, 1):

@@ -13,7 +13,7 @@ ITEMS = tuple(range(40))
 
 
 class Asked:
-    """A test that fails if all of ``guilty`` are present; it counts how often it is run."""
+    """A test that fails if its input contains all of ``guilty``; it counts how often it is run."""
 
     def __init__(self, *guilty: int) -> None:
         self.guilty = frozenset(guilty)

@@ -132,7 +132,7 @@ OBSERVING = {
     "acquire",
     "generate-id",
 }
-"""The functions, besides transactions, whose answers may reveal something about the state."""
+"""The names of the calls whose answers may reveal the state; transactions are not listed."""
 
 
 @pytest.mark.parametrize("call", SAMPLES, ids=lambda call: call.__struct_config__.tag)

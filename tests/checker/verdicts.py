@@ -6,7 +6,7 @@ from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, 
 
 
 def valid(note: str = "") -> Valid:
-    """Return a valid verdict that counts one read as its only observation."""
+    """Return a valid verdict for tests, which claims to rest on one read."""
     return Valid(Observations(used=1, what="reads"), note)
 
 

@@ -22,7 +22,8 @@ ATTEMPTS: Final = 3
 JUDGED: Final = (ExitCode.VALID, ExitCode.INVALID, ExitCode.INCONCLUSIVE)
 """The exit codes of a run that reached a verdict.
 
-Only such a run is retried with another seed, because a retry after an error would hide the error.
+A run that misses an expected bug is retried with another seed, but only after one of these codes: a
+retry after an error would hide the error.
 """
 
 

@@ -1,4 +1,4 @@
-"""Each bundled system has a page, which quotes the verdict on a recorded run."""
+"""Each bundled system has a page in the docs, which quotes the verdict on a recorded run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The files and folders that the documentation names exist."""
+"""Every file and folder mentioned in the documentation exists."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Print hashes of a few simulated runs: ``python -m tests.harness.determinism``.
 
 ``simulated/test_run.py`` runs this in two processes with different values of ``PYTHONHASHSEED``.
-The hashes must agree, except for nodes with deliberately nondeterministic rules (``PLANTED``).
+The hashes must agree, except for runs with deliberately nondeterministic nodes (``PLANTED``).
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def lines(simulated: Simulated) -> Iterator[bytes]:
 
 
 def digest(planted: str) -> str:
-    """Return a hash of simulated runs; ``planted`` selects the nodes' rules from ``PLANTED``."""
+    """Return a hash of a few simulated runs whose nodes use the class ``PLANTED[planted]``."""
     mutant = Mutant(name=planted, summary="", breaks=(), rules=PLANTED[planted])
     said = blake2b()
     for seed in range(SEEDS if planted == "nothing" else 1):

@@ -2,8 +2,8 @@
 
 The cluster has one log.  A request takes effect at a random moment between its invocation and its
 answer, all at once.  Some requests are refused and have no effect.  Some answers are lost; their
-requests take effect in time, late or never.  Replicas apply the log with a delay, so local reads
-may be stale.  A ``Defect`` makes the cluster wrong in one simple way.
+requests take effect before the client gives up, after that, or never.  Replicas apply the log with
+a delay, so local reads may be stale.  A ``Defect`` makes the cluster wrong in one simple way.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ FUNDS = 100
 
 
 DECIDED_FAST = tuple(condition for condition in CONDITIONS if condition != "sequential")
-"""The conditions that short runs are judged by; sequential consistency takes exponential time."""
+"""The conditions for judging short runs: all but sequential consistency, which is too slow."""
 
 
 class Defect(Enum):
@@ -182,7 +182,7 @@ class _Replica:
         self.applied = 0
 
     def advanced(self, log: list[Entry], until: int) -> StateMachine:
-        """Apply any of the first ``until`` entries that are not applied yet; return the state."""
+        """Apply the entries of ``log[:until]`` that are not applied yet; return the state."""
         while self.applied < until:
             self.machine.apply(log[self.applied])
             self.applied += 1
@@ -210,7 +210,7 @@ class _Cluster:
     # --- clients ---------------------------------------------------------------------
 
     def called(self, process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
-        """Send a request; return the outcome if the client knows it without an answer."""
+        """Send a request; return [(delay, outcome)] if it is refused or its connection breaks."""
         rng, manners = self._rng, self._manners
         arrival = now + rng.randint(0, manners.latency)
         unheard = partial(self._arrived, process, call, is_heard=False)

@@ -52,7 +52,7 @@ def test_no_correct_cluster_is_ever_accused(workload: str, histories: int) -> No
 
 
 def shows(defect: Defect, workload: str) -> bool:
-    """Return whether the workload finds the defect in most of five short runs."""
+    """Return whether the workload finds the defect in at least three of five short runs."""
     found: Counter[bool] = Counter()
     while 3 not in found.values():
         verdicts = judged_in_memory(short_run(workload, found.total()), Manners(defect=defect))

@@ -20,7 +20,7 @@ from hearsay.system_under_test.names import SECOND, Nanos
 from tests.harness.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)
-"""A crash that never happens: it waits for a million effects, far more than a short run has."""
+"""A crash that never happens: it is due after a million actions of the leader."""
 
 
 def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> Simulated:

@@ -45,7 +45,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def run(site: Path, tmp_path: Path) -> Run:
-    """Return a function that runs Python as a user would: in a new git repository.
+    """Return a function that runs Python outside our source tree, in a new git repository.
 
     Hearsay is imported from ``site``, the folder into which its wheel was unpacked.
     """

@@ -18,7 +18,7 @@ NUMBERS: tuple[Any, ...] = (*WHOLE, float, float | None)
 
 
 def numeric_options(group: Any, *path: str) -> Iterator[list[str]]:
-    """Yield the arguments of each command with each numeric option set to an impossible value."""
+    """Yield one command line for each numeric option of each command, with an impossible value."""
     for name, command in group.commands.items():
         if hasattr(command, "commands"):
             yield from numeric_options(command, *path, name)

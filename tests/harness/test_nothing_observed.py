@@ -63,7 +63,8 @@ def entry(number: int, process: int, kind: str, f: str, value: str) -> str:
 def histories() -> Iterator[str]:
     """Yield tiny histories in which nothing is observed.
 
-    Each uses one function, apart from reads, because a form knows only the functions of its test.
+    Each has one kind of call, and perhaps a read. A mix of kinds might be unreadable, because each
+    form accepts only some kinds.
     """
     for call in CALLS:
         asked = entry(0, 0, "invoke", *call)

@@ -1,4 +1,4 @@
-"""Every shrunk run of a mutant fails with its bug and passes without.
+"""Every mutant's shrunk run fails with the bug switched on, and passes with it off.
 
 ``hearsay zoo --golden system_under_test/gossip_raft/mutants/shrunk`` writes these runs.
 """

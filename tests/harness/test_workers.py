@@ -1,4 +1,4 @@
-"""Worker processes share items of work, and a worker that dies loses only its own."""
+"""Worker processes share items of work; if a worker dies, only its current item is lost."""
 
 from __future__ import annotations
 

@@ -100,7 +100,7 @@ class Run:
         return self
 
     def _wait(self) -> None:
-        """Advance time until a queued action calls the driver, or its wake-up time has come."""
+        """Advance time until a queued action calls the driver, or the driver is due to wake up."""
         until = self.wake_at
         while self.queue and self.queue[0][0] <= until:
             time, _, action = heapq.heappop(self.queue)

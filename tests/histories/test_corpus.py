@@ -1,4 +1,4 @@
-"""Every history of the corpus gets its expected verdict, and survives our own formats."""
+"""Every sample history gets its expected verdict, and survives a round trip through our formats."""
 
 from __future__ import annotations
 

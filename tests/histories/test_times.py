@@ -1,4 +1,4 @@
-"""Timestamps in other tools' histories are used or corrected, or the user is told why not."""
+"""Tests of how timestamps in other tools' histories are kept, corrected, or refused."""
 
 from __future__ import annotations
 

@@ -44,7 +44,8 @@ def test_the_schedule_on_the_page_is_one() -> None:
         "on the links of the leader: 50% of PullEntriesRPC calls are executed, but not answered"
     )
     assert slowed.endswith(
-        "split the cluster into halves; instead of cutting links: slower by 200 ± 100 ms (pareto)"
+        "split the cluster into halves; links are degraded, not cut:"
+        " slower by 200 ± 100 ms (pareto)"
     )
 
 

@@ -288,7 +288,7 @@ async def test_a_shape_says_what_is_so_on_its_links() -> None:
     assert injected.detail == f"leader; {lost}: n0 <-x-> n1, n1 <-x-> n2"
     assert (
         Isolate(Leader(), how=how).describe()
-        == f"isolate the leader; instead of cutting links: {lost}"
+        == f"isolate the leader; links are degraded, not cut: {lost}"
     )
 
 

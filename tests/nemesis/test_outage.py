@@ -18,9 +18,9 @@ N0, N1, N2, N3, N4 = node_names(5)
 async def overlapped(
     system: FakeSystem, *faults: Fault, seed: int = 1
 ) -> tuple[list[Injected], list[str]]:
-    """Inject all of ``faults`` without undoing any.
+    """Try to inject each of ``faults``, without undoing any.
 
-    Return the faults that are active, and the reasons why the others are not.
+    Return (the injected faults, the error messages of those that found no node to hit).
     """
     rng = random.Random(seed)
     held: list[Injected] = []
@@ -42,7 +42,7 @@ async def test_faults_by_role_silence_a_minority_together(seed: int) -> None:
     assert not system.dead & system.paused
     assert len(held) == 3
     assert len(refused) == 1
-    assert refused[0].endswith("out of action, and one more would leave no majority")
+    assert refused[0].endswith("out of action; hitting another node would leave no majority")
 
 
 async def test_a_minority_is_fewer_when_others_are_out() -> None:
@@ -51,7 +51,7 @@ async def test_a_minority_is_fewer_when_others_are_out() -> None:
     assert len(held[1].nodes) == 1
     assert (
         held[1].detail
-        == "hit fewer nodes to keep a majority, as n0 and n2 are already out of action"
+        == "some nodes were spared to keep a majority: n0 and n2 are already out of action"
     )
 
 
@@ -94,7 +94,10 @@ async def test_of_a_cluster_of_which_nodes_are_removed_fewer_may_be_out(seed: in
     removal, kill = RemoveNode(Named((N0, N4))), Kill(Named((N1,)))
     _, refused = await overlapped(system, removal, kill, Pause(AnyNode()), seed=seed)
     assert system.paused <= {N0, N4}
-    assert refused in ([], ["n1 is already out of action, and one more would leave no majority"])
+    assert refused in (
+        [],
+        ["n1 is already out of action; hitting another node would leave no majority"],
+    )
     assert bool(system.paused) != bool(refused)
 
 

@@ -126,7 +126,7 @@ def test_faults_may_overlap() -> None:
         ((), "steps: the list is empty"),
         (
             (timed(0, 5, Bridge()),),
-            "step 0: fault: split the cluster into halves with one node as a bridge; the last step",
+            "step 0: fault: the last step must be heal-all",
         ),
         ((timed(-1, 0, HealAll()),), "step 0: at_ns: -1 is before 0, the start"),
         ((timed(0, 1, HealAll()),), "step 0: duration_ns: 1, but must be 0 for heal-all"),
@@ -144,7 +144,7 @@ def test_faults_may_overlap() -> None:
         ),
         (
             (timed(0, 0, HealAll()), timed(4, 0, HealAll())),
-            "step 0: fault: heal all; only the last step can be heal-all",
+            "step 0: fault: only the last step can be heal-all",
         ),
     ],
 )

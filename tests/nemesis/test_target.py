@@ -61,7 +61,7 @@ def test_a_follower_is_never_the_leader() -> None:
 
 def test_the_follower_of_a_single_node_is_that_node() -> None:
     assert resolve(Follower(), (N0,), N0, random.Random(0)) == Resolved(
-        (N0,), "leader, because there is no follower to hit"
+        (N0,), "chose the leader, because there is no follower"
     )
 
 

@@ -105,7 +105,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
             "heal_at = 13",
             "2: heal_at: must not be before 14 s, when the last fault ends",
         ),
-        ("heal_at", "haelat", "2: haelat: unknown field; choose heal_at or [[fault]]"),
+        ("heal_at", "haelat", "2: haelat: unknown field; expected heal_at or [[fault]]"),
         ('"kill"', '"heal-all"', "13: kind: heal-all is added"),
         ("at = 2\n", "at = \n", "17: Invalid value"),
         ("at = 4.5", "at = nan", "11: at: nan is not finite"),

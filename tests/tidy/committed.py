@@ -1,6 +1,6 @@
 """Refuse a tree in which generated or machine-specific files are committed.
 
-It is part of ``nox -s lint`` rather than a test, because it asks git: ``python -m
+It is part of ``nox -s lint`` rather than a test, because it needs a git checkout: ``python -m
 tests.tidy.committed``.
 """
 

@@ -44,7 +44,7 @@ def parsed(path: Path) -> ast.Module:
 def nodes(path: Path) -> tuple[ast.AST, ...]:
     """Return the AST nodes that style tests need: functions, calls, docstrings, imports, handlers.
 
-    Walking through every file takes a second, and half a dozen rules need these nodes.
+    The result is cached: walking every file takes a second, and half a dozen tests need it.
     """
     return tuple(node for node in ast.walk(parsed(path)) if isinstance(node, LOOKED_AT))
 

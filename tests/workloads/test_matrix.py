@@ -1,4 +1,4 @@
-"""Every workload runs briefly under every kind of fault, and finds the bug that it is made for.
+"""Every workload runs briefly under every kind of fault, and catches a mutant chosen for it.
 
 Checking a run's journal as a file must give the same verdict as checking the run itself.
 """
@@ -35,7 +35,7 @@ from tests.sampling import deep_after
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
 """The checkers that need the nodes' traces, and so cannot judge a journal alone."""
 SEEDS: Final = range(2, 14)
-"""The seeds to try before a bug counts as missed; nearly all are found with the first one."""
+"""The seeds to try before a bug counts as missed; the first seed finds nearly all bugs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,9 +177,9 @@ def bugs_found_by(workload: str) -> str:
 
 
 def judged_alike(store: Path, simulated: Simulated) -> Verdict:
-    """Return a run's verdict, without the checkers that need traces.
+    """Return a run's verdict, ignoring the checkers that need traces.
 
-    Assert that checking its journal as a file agrees, both with and without ``--workload``.
+    Assert that checking its journal as a file gives that verdict, with and without ``--workload``.
     """
     plan, verdicts = simulated.plan, simulated.verdicts(Budget())
     run = store_run(store, simulated)
@@ -192,7 +192,7 @@ def judged_alike(store: Path, simulated: Simulated) -> Verdict:
 
 
 def failing_run(workload: str) -> Simulated | None:
-    """Return the first run in which ``workload`` catches the mutant that ``CONTROLS`` gives it."""
+    """Return the first run in which ``workload`` catches its mutant, or None if no run does."""
     control = CONTROLS[workload]
     plans = (
         plan_of(workload, control.faults, s, time_s=5.0, bug=control.bug, options=control.options)

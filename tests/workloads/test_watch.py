@@ -15,7 +15,7 @@ from hearsay.workloads.catalogue import workload
 from hearsay.workloads.generators.simulation import history_of, simulate
 
 RECONNECTED = 10
-"""One in this many watches has lost its connection, and connects again."""
+"""One in this many calls to watch a log simulates a lost connection and a reconnect."""
 
 
 class Store:

@@ -40,7 +40,7 @@ class Context:
 
 @dataclass(frozen=True, slots=True)
 class Invoke:
-    """``process`` must make ``call`` now."""
+    """A generator's answer that a process must make a call now."""
 
     process: ProcessId
     call: Call
@@ -55,7 +55,7 @@ class Pending:
 
 @dataclass(frozen=True, slots=True)
 class Exhausted:
-    """There will never be anything to call again."""
+    """A generator's answer that it will never have another call."""
 
 
 Step: TypeAlias = Invoke | Pending | Exhausted
@@ -81,7 +81,7 @@ class Generator(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Sequence:
-    """Makes these calls in order, each by the process that has been idle longest."""
+    """Makes these calls in order; each goes to the process that has been idle longest."""
 
     calls: tuple[Call, ...]
 
@@ -130,7 +130,7 @@ class Repeat:
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """Makes at most ``calls_max`` calls of ``inner``."""
+    """Passes on the calls that ``inner`` generates, but stops after ``calls_max`` of them."""
 
     calls_max: int
     inner: Generator
@@ -170,9 +170,9 @@ class TimeLimit:
 class Stagger:
     """Makes one call per ``interval`` nanoseconds on average, over all processes together.
 
-    The gaps are uniform in [0, 2 * ``interval``). Each is counted from when the previous call was
-    due, so calling ``next`` late does not lower the rate. After a stall the generator catches up,
-    but by at most ``BACKLOG_INTERVALS_MAX`` intervals, to avoid a flood of calls.
+    The gaps are uniform in [0, 2 * ``interval``). A gap starts when the previous call was due, not
+    when it was made, so delays do not lower the rate. After a stall the generator catches up, but
+    by at most ``BACKLOG_INTERVALS_MAX`` intervals, to avoid a flood of calls.
 
     If ``burst`` is above 1, calls start together in groups of that average size, with
     proportionally longer gaps between groups. Calls then overlap even if the system is very fast.
@@ -207,8 +207,8 @@ class Stagger:
 class Mix:
     """Takes each call from one of ``inners`` at random, until all are exhausted.
 
-    If the chosen generator has no call ready yet (``Pending``), no other is tried. Otherwise the
-    mixture would depend on which generator is slow.
+    If the chosen generator has no call ready yet (``Pending``), no other is tried, because that
+    would favor the faster generators.
     """
 
     inners: tuple[Generator, ...]

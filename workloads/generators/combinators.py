@@ -1,6 +1,6 @@
-"""Further ways to combine generators (after Jepsen's), for workloads that need them.
+"""Less common ways to combine generators, after Jepsen's.
 
-All keep the laws of ``hearsay.workloads.generators.base``.
+The basic ones, and the rules that every generator obeys, are in ``generators.base``.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class Delay:
 
 @dataclass(frozen=True, slots=True)
 class AnyOf:
-    """Takes each call from the first of ``inners`` that can make one, until all are exhausted."""
+    """Takes each call from the first inner generator that has one, until all are exhausted."""
 
     inners: tuple[Generator, ...]
 
@@ -212,7 +212,7 @@ class EachProcess:
 
     original: Generator
     copies: tuple[tuple[ProcessId, Generator], ...] = ()
-    """Each worker's current process, paired with that process's own copy of ``original``."""
+    """Each worker's current process, paired with that process's own copy of the generator."""
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         copies = dict(self.copies)
@@ -250,10 +250,10 @@ class EachProcess:
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """Reserves the first n1 workers for the first generator, the next n2 for the second, and so on.
+    """Splits the workers among generators; ``parts`` has (number of workers, generator) pairs.
 
-    The workers left over belong to ``rest``.  Each generator knows only its own workers, numbered
-    from 0, and their processes are renumbered to match.
+    The workers left over belong to ``rest``. Each generator sees only its own workers and
+    processes, numbered from 0 as if there were no others.
     """
 
     parts: tuple[tuple[int, Generator], ...]
@@ -286,7 +286,7 @@ class Reserve:
         return (Pending(until) if left else EXHAUSTED), self._with(inners, context.concurrency)
 
     def update(self, completion: Completion) -> Generator:
-        assert self.workers is not None, "nothing completes before it was called"
+        assert self.workers is not None, "update() was called before the first next()"
         inners = [inner for _, inner in self.parts] + [self.rest]
         for at, (first, count) in enumerate(self._ranges(self.workers)):
             if first <= completion.process % self.workers < first + count:
@@ -318,8 +318,9 @@ LAST_READS_APART: Final = Nanos(300_000_000)
 def each_when_settled(reads: Sequence[Call]) -> Generator:
     """Return a generator in which every worker makes ``reads``, after a wait for lagging nodes.
 
-    A worker waits by repeating the first read ``LAST_READS`` times, with pauses. Then it repeats
-    each read until it is answered. Otherwise the last answered read could be an earlier, stale one.
+    To give nodes time to catch up, a worker first makes the first read ``LAST_READS`` times, with
+    pauses. Then it retries each read until it is answered. This ensures that the last answer for
+    each key comes from after the wait.
     """
     settling = (Delay(LAST_READS_APART, Repeat(once(read), LAST_READS)) for read in reads[:1])
     answered = (UntilOk(Delay(LAST_READS_APART, Repeat(once(read)))) for read in reads)

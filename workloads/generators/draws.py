@@ -1,6 +1,6 @@
 """Random numbers with immutable state, so that generators can be pure.
 
-A ``random.Random`` inside a generator would change on every call of ``next``, so the same call
+A ``random.Random`` inside a generator would change whenever ``next`` runs, so the same generator
 could give different results. SplitMix64 (Steele, Lea & Flood 2014) keeps its state in one 64-bit
 integer. It uses only integer arithmetic, so a seed gives the same numbers on every machine.
 """
@@ -19,7 +19,7 @@ _GAMMA: Final = 0x9E3779B97F4A7C15
 
 
 def draws_from(rng: random.Random) -> Draws:
-    """Return a new stream, seeded with one draw of ``rng``."""
+    """Return a new stream of random numbers, seeded from ``rng``."""
     return Draws(rng.getrandbits(64))
 
 

@@ -32,9 +32,9 @@ class ScriptedCall:
 class Scripted:
     """Makes each of ``calls`` when it is due; they must be sorted by time.
 
-    It never ends, so that the run continues through any faults after the last call.
-    ``position`` is the index of the next call. ``overdue`` holds earlier calls that still wait for
-    their worker to become free.
+    This generator is never exhausted, so that the run continues through any faults after the last
+    call. ``position`` is the index of the next call. ``overdue`` holds earlier calls that still
+    wait for their worker to become free.
     """
 
     calls: tuple[ScriptedCall, ...]

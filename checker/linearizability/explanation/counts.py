@@ -13,15 +13,15 @@ from hearsay.checker.linearizability.search.search import Counted
 from hearsay.histories.quantities import how_often
 
 COUNTED: Final = (
-    "proof by counting: there are too few writes to explain all these answers; without any one of"
-    " the answers, there would be enough"
+    "proof by counting: there are too few writes to explain all these answers; with one answer"
+    " fewer, there would be enough"
 )
 _TIMES_SHOWN: Final = 3
 _BRINGERS_SHOWN: Final = 4
 
 
 def tell_of_counts(counted: Counted, acts: Acts) -> str:
-    """Describe how often one value reappeared after others, and which ops can have written it."""
+    """Explain that a register changed to some value more often than that value was written."""
     times, last = len(counted.seers), counted.seers[-1]
     value = describe_seen(last)
     began = counted.others[0]

@@ -11,8 +11,8 @@ that it cannot be judged without, and they vary with the model:
 3. Locks: an acquisition and the release that ends it stay together.  For a lock that anybody may
    release, this rule applies only if every owner releases only what it acquired, so that the pairs
    of different owners are independent.
-4. Texts: the writes and appends whose values may make up the text that it read.
-5. Others: all operations that may change the state, so that only observers can be left out.
+4. Texts: the writes and appends whose values may make up the string that a read returned.
+5. Others: all operations that may change the state, so that only reads can be left out.
 """
 
 from __future__ import annotations
@@ -82,8 +82,8 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
 def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
     """Return the graph of ``dependencies`` for a string that ops write, append to and read.
 
-    Each string that was written or appended gets an extra graph node, which depends on the ops that
-    wrote it.  A read depends on the nodes of the strings that may make up its answer.
+    Each piece that was written or appended gets an extra graph node, which depends on the ops that
+    wrote it.  A read depends on the nodes of the pieces that may make up its answer.
     """
     nodes: dict[str, int] = {}
     needed: list[list[int]] = [[] for _ in ops]
@@ -110,9 +110,10 @@ def _by_piece(ops: Sequence[Op], initial: str) -> list[list[int]]:
 
 
 def _by_tenure(ops: Sequence[Op]) -> list[list[int]]:
-    """Return the ``dependencies`` for a lock: an acquisition and its release are kept together.
+    """Return the dependency graph for a lock: an acquire and its release depend on each other.
 
-    If an owner's acquisitions and releases do not alternate, all its ops are kept together.
+    Entry ``i`` lists the positions that ``ops[i]`` depends on. If an owner's acquisitions and
+    releases do not alternate, all its ops depend on each other.
     """
     needed: list[list[int]] = [[] for _ in ops]
     for mine in _by_owner(ops):
@@ -174,7 +175,7 @@ class _Installers:
 
     answered: list[tuple[int, Op]] = field(default_factory=list)
     latest_end: list[Nanos] = field(default_factory=list)
-    """Entry ``i`` is the latest completion time among ``answered[: i + 1]``."""
+    """Entry ``i`` is the latest completion time among the first ``i + 1`` answered writes."""
     optional: list[tuple[int, Op]] = field(default_factory=list)
     failed: list[tuple[int, Op]] = field(default_factory=list)
 
@@ -206,8 +207,8 @@ class Sources:
     def of(self, op: Op) -> list[int]:
         """Return the positions of the writes whose value ``op`` may have seen.
 
-        If no write qualifies, return one that helps to explain why: the last answered write of the
-        value that began before ``op`` ended (it was overwritten), or else a failed write, if any.
+        If there are none, return at most one write of that value, for the explanation to name. This
+        is the latest acknowledged one that was overwritten too early, or else one that failed.
         """
         if isinstance(op.outcome, Failed):
             return []
@@ -248,7 +249,7 @@ class Sources:
         return self._needed_until.get(self._model.installs(op.call, None), _NEVER)
 
     def _latest_needs(self, ops: Sequence[Op]) -> dict[Hashable, Nanos]:
-        """Map each value to the latest completion among the ops that read or expect it."""
+        """Map each value to the latest completion of a read or compare-and-set that needs it."""
         until: dict[Hashable, Nanos] = {}
         for op in ops:
             value = self._model.needs(op.call, answer_of(op))
@@ -282,8 +283,8 @@ class _Overwriters:
     def latest_start(self, value: Hashable, *, before: Nanos) -> Nanos:
         """Return the latest invocation time of a write of any value other than ``value``.
 
-        ``before`` is a cutoff: writes that had not completed by then are ignored. A write of
-        ``value`` that ended earlier than the result was certainly overwritten by the cutoff.
+        Only writes that completed earlier than the time ``before`` count. So an op that begins at
+        that time cannot see a write of ``value`` that ended before the returned time.
         """
         count = bisect_left(self._completed, before)
         if not count:

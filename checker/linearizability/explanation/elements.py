@@ -111,7 +111,7 @@ class _Tale:
     def of(self, op: Op, token: Hashable) -> Told | None:
         """Explain what is wrong with one element in the answer of ``op``, or return None.
 
-        ``token`` names the element; it is a tag from ``ElementModel.relies_on``.
+        ``token`` identifies the element, in the form that ``ElementModel.relies_on`` returns.
 
         Three things are checked: nobody added the element, it was added only after ``op`` ended, or
         it was dequeued more often than it was enqueued.
@@ -144,9 +144,9 @@ class _Tale:
 
 
 def _is_seen(op: Op, token: Hashable) -> bool:
-    """Return whether the answer of ``op`` shows a certain element of the collection as present.
+    """Return whether the answer of ``op`` shows that an element is in the collection.
 
-    ``token`` names the element; it is a tag from ``ElementModel.relies_on``.
+    ``token`` identifies the element, in the form that ``ElementModel.relies_on`` returns.
     """
     answers = op.outcome.values if isinstance(op.outcome, Ok) else ()
     assert isinstance(token, tuple | str), "relies_on must return tuples or strings"
@@ -158,20 +158,21 @@ def _is_seen(op: Op, token: Hashable) -> bool:
 
 
 def _taken(token: Hashable) -> Hashable:
-    assert isinstance(token, tuple), "the tag of a dequeued element must be a tuple"
+    assert isinstance(token, tuple), "relies_on must identify a dequeued element by a tuple"
     return ("out", token[-1])
 
 
 def _name(token: Hashable) -> str:
-    """Describe the element that a tag from ``ElementModel.relies_on`` is about.
+    """Describe the element that ``token`` identifies, for a message.
 
-    Such a tag is the element's ``identity``, alone or paired with a key or a word such as "in".
+    ``token`` comes from ``ElementModel.relies_on``. For the element 3, it is ``(int, 3)`` or a pair
+    that ends with it, such as ``("in", (int, 3))``.
     """
     return describe_value(_element(token))
 
 
 def _element(token: Hashable) -> Value:
-    assert isinstance(token, tuple), "a tag that names an element must be a tuple"
+    assert isinstance(token, tuple), "relies_on must identify an element by a tuple"
     pair = token if isinstance(token[0], type) else token[-1]
     value: Value = pair[1]
     return value

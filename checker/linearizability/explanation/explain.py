@@ -67,9 +67,10 @@ _TAIL_SHOWN: Final = 5
 _ORDER_MAX: Final = 500
 _EASY_STATES_MAX: Final = 1_000
 _PREFIX_STATES_MAX: Final = 25_000
-"""The limit on configurations (about a second) when looking for the first impossible answer.
+"""The search for the first impossible answer stops after this many configurations.
 
-It is low because an explanation can do without that answer.
+That takes about a second; a longer history gets one configuration per op. The limit is low because
+an explanation can do without this search.
 """
 
 
@@ -88,7 +89,7 @@ def explain(
     Args:
         key: The name of the key.
         part: All operations on the key.
-        stuck: The search's proof of the violation; None if a near-linear algorithm found it.
+        stuck: The search's proof of the violation; None if no search was needed.
         model: The sequential specification of the object.
         budget: Bounds each search that the explanation needs, not their sum.
         within: A subset of the ops that already proves the violation, if one is known.
@@ -158,8 +159,9 @@ def _known(
 ) -> Anomaly | None:
     """Build an ``Anomaly`` from the proof that the search left in ``stuck``; None if it left none.
 
-    The proof is a count of writes (``counted``) or an impossible excerpt of the history
-    (``nearby``). It may concern a later answer than the first impossible one.
+    ``stuck.counted`` shows that a value appeared more often than it was written. ``stuck.nearby``
+    is an excerpt of the history that is impossible by itself. Neither need involve the history's
+    earliest impossible answer.
     """
     if stuck.counted is not None:
         evidence = stuck.counted.ops()
@@ -201,9 +203,9 @@ def _remarks(reduced: Reduced) -> tuple[str, ...]:
 
 
 def _order_of(prefix: Stuck | None) -> tuple[int, ...]:
-    """Return op indices in an order that explains all answers before the impossible one.
+    """Return op indices in an order that explains all answers up to where a search got stuck.
 
-    Only the last ``_ORDER_MAX`` are kept.
+    Only the last ``_ORDER_MAX`` indices are kept.
     """
     if prefix is None or not prefix.dead_ends:
         return ()
@@ -220,7 +222,7 @@ def _last_answer(evidence: Sequence[Op]) -> Stuck:
 def _first_stuck(
     ops: Sequence[Op], model: Model[State], budget: Budget, most: int | None = None
 ) -> Stuck | None:
-    """Search ``ops`` for the first impossible answer; return None if none is found in the budget.
+    """Find the earliest answer that no order of ``ops`` explains; None if none is found in budget.
 
     The search explores at most ``most`` configurations; the default limit grows with ``len(ops)``.
     """
@@ -244,25 +246,27 @@ def _prefix_lines(part: History, stuck: Stuck | None, clock: Clock) -> list[str]
         more = len(order) > _TAIL_SHOWN
         tail = " | ".join(_briefly(part.op(index)) for index in order[-_TAIL_SHOWN:])
         verb = "ends with" if more else "is"
-        lines.append(f"one order that explains the earlier answers {verb}: {tail}")
+        lines.append(f"one valid order of the earlier operations {verb}: {tail}")
     lines += [_describe_dead_end(end) for end in ends[:_DEAD_ENDS_SHOWN]]
     if len(ends) > _DEAD_ENDS_SHOWN:
-        lines.append(f"and {len(ends) - _DEAD_ENDS_SHOWN} more possible states, none of which fits")
+        lines.append(
+            f"and {len(ends) - _DEAD_ENDS_SHOWN} more possible states; none fits the answer"
+        )
     return lines
 
 
 def _answers_before(count: int) -> str:
     match count:
         case 0:
-            return "there is no earlier answer"
+            return "there is no answer before it"
         case 1:
-            return "the only earlier answer can be explained"
+            return "the one answer before it can be explained"
         case _:
-            return f"the {count:,} earlier answers can be explained"
+            return f"the {count:,} answers before it can be explained"
 
 
 def _describe_dead_end(end: DeadEnd) -> str:
-    return f"possible state {end.state} does not fit: {end.reason}"
+    return f"possible state {end.state} does not fit the answer: {end.reason}"
 
 
 def _briefly(op: Op) -> str:
@@ -276,7 +280,7 @@ class _Story:
     """The input of an explanation: a key's ``ops``, the ``evidence``, and the op to blame.
 
     That op is ``stuck.op``. ``is_stretch`` is true if the evidence is an excerpt from the middle of
-    the history (a ``Stretch``), which is impossible whatever state the object had before.
+    the history. Such an excerpt has no linearization from any starting state.
     """
 
     ops: Sequence[Op]
@@ -337,7 +341,7 @@ class _Story:
         elif len(ends) == 1:
             possible = f": {ends[0].reason}"
         count = len(self.evidence)
-        before = ", whatever the state before," if self.is_stretch else ""
+        before = ", from any starting state," if self.is_stretch else ""
         shown = f"the {count} operations shown" if count > 1 else "what happened"
         return (
             f"no order of {shown}{before} explains {_that(op)}{Acts(self.clock).did(op)} between "

@@ -24,9 +24,9 @@ _OPEN: Final = Indeterminate("answered only after this prefix of the history end
 _WINDOW_AT_FIRST: Final = 64
 _STATES_MAX: Final = 5_000
 _EASY_STATES_MAX: Final = 500
-"""The configurations to try in Python on a subset of the ops, before using compiled code."""
+"""A search in Python may try this many configurations; then compiled code takes over."""
 _WORK_MAX: Final = 1_000_000
-"""The most operations and configurations to examine in total: a few seconds of work."""
+"""Shrinking stops after examining this many ops and configurations: a few seconds of work."""
 _WORK_IN_PYTHON_MAX: Final = 100_000
 """After examining this many ops and configurations, switch to the compiled search.
 
@@ -36,7 +36,7 @@ It is slow to import, but a hundred times as fast.
 
 @dataclass(frozen=True, slots=True)
 class Reduced:
-    """A non-linearizable subset of a history, which includes the ``dependencies`` of each op.
+    """A non-linearizable subset of a history; with each op, it has that op's ``dependencies``.
 
     ``is_minimal`` is true if removing any one operation, along with those that depend on it, would
     remove the violation. It is false if the reduction ran out of budget.
@@ -56,9 +56,9 @@ def minimal_part(
 ) -> Reduced:
     """Shrink ``ops``, which have no linearization, to a minimal subset that has none either.
 
-    ``stuck`` is where a search of ``ops`` got stuck, or None if there was no search.  ``is_first``
-    says that ``stuck.op`` has the first impossible answer.  In that case the result includes
-    ``stuck.op``, and leaves out all operations that began after ``stuck.op`` ended.
+    ``stuck`` is where a search of ``ops`` got stuck, or None if there was no search.  Set
+    ``is_first`` if the op at which it stopped is known to have the earliest impossible answer. The
+    result then includes that op, and none that began after it ended.
 
     Cost: O(k log n) searches.  Here k is the size of the result, and n the size of the shortest
     non-linearizable window of the history.
@@ -79,13 +79,13 @@ def minimal_part(
 def minimal_stretch(
     stretch: Stretch, whole: Sequence[Op], model: Model[State], budget: Budget
 ) -> tuple[Reduced, Stuck | None]:
-    """Shrink ``stretch``, an excerpt of ``whole`` that is impossible whatever value came before.
+    """Shrink an excerpt of a register's history that is impossible from any starting value.
 
-    An op is kept only together with all writes in the excerpt that it may have read from.
-    Otherwise, removing a write could create a violation that the history does not have.
+    ``stretch`` is the excerpt, and ``whole`` the history. An op is kept only together with all
+    writes in the excerpt that it may have read from. Otherwise, removing a write could create a
+    violation that the history does not have.
 
-    Return the remaining ops, and where a search of them gets stuck (None if it does not prove
-    that).
+    Return the remaining ops, and a search's proof that they are impossible (None if it found none).
     """
     oracle = _StretchOracle(stretch, budget)
     reduced = Reduction(stretch.ops, dependencies(stretch.ops, model), oracle).halved()
@@ -97,7 +97,7 @@ def minimal_stretch(
 
 
 class _StretchOracle:
-    """Decides whether a subset of a history's excerpt is impossible, whatever value came before."""
+    """Decides whether some ops of a register have no linearization from any starting value."""
 
     def __init__(self, stretch: Stretch, budget: Budget) -> None:
         self._stretch = stretch
@@ -127,7 +127,7 @@ def _reduced(
 
 
 def _beginning(ops: Sequence[Op], until: Nanos) -> list[Op]:
-    """Return the ops invoked by ``until``, with those answered later made indeterminate.
+    """Return the history as of the time ``until``; ops answered later become indeterminate.
 
     A violation in this prefix is also a violation in the whole history.  A linearizable prefix
     proves nothing, because a later answer may still rule out every order.
@@ -239,10 +239,11 @@ class Reduction:
         self._sources = sources
 
     def window(self, stuck: Stuck) -> list[Op] | None:
-        """Return a non-linearizable subset: the ops near ``stuck.op``, and their dependencies.
+        """Return a non-linearizable subset of the ops, near the op at which a search got stuck.
 
-        Start with the last few ops that began before ``stuck.op`` ended, and keep doubling them.
-        Return None if no such ops are found within the budget.
+        Take the last few ops that began before ``stuck.op`` ended, plus the ops that they depend
+        on, such as the writes that they read. Double their number until they show a violation.
+        Return None if they show none within the budget.
         """
         before = [at for at, op in enumerate(self._ops) if op.invoked <= stuck.op.completed]
         size = _WINDOW_AT_FIRST
@@ -290,10 +291,10 @@ class Reduction:
         return Reduced(tuple(self._ops[at] for at in sorted(kept)), is_minimal)
 
     def _vital(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
-        """Return the positions of some ops that are known to be needed, so shrinking can skip them.
+        """Return the positions of some ops that shrinking need not try to remove.
 
-        Take the op that the most others depend on. If the rest is not provably wrong without it,
-        return that op and its dependencies. Otherwise return the empty set.
+        Try to remove the op that the most others depend on. If the violation can then no longer be
+        proven, return that op and the ops that it depends on. Otherwise return the empty set.
         """
         hub = max(kept, key=lambda at: (len(dependents[at]), -at), default=None)
         if hub is None or self._oracle.is_bad(sorted(kept - self._closure([hub], dependents))):

@@ -26,12 +26,14 @@ from hearsay.histories.values import same
 
 
 class Told(NamedTuple):
-    """An explanation, and the two parts of its headline.
+    """An explanation of a violation, and the two parts of its headline.
 
-    The headline has a ``name`` ("Stale read") and a ``brief`` account of who did what.  Both are
-    empty if the sentence is all there is to say.
-
-    ``failed`` holds operations that took effect although their clients were told that they failed.
+    Attributes:
+        sentence: The full explanation.
+        name: The headline's first part ("Stale read"); empty if there is no headline.
+        brief: The headline's second part, which says who did what; empty likewise.
+        failed: The ops that the explanation blames for taking effect although they were reported as
+            failed, if any.
     """
 
     sentence: str
@@ -74,7 +76,7 @@ class Acts:
                 return f"process {op.process}'s {describe_call(op.call)}"
 
     def briefly(self, op: Op) -> str:
-        """Describe what an op saw, for a headline: ``process 4 read 7``, ``process 4 found 7``."""
+        """Describe what an op saw, for a headline: ``process 4 read 7`` (``found 7`` for a cas)."""
         if isinstance(op.call, CompareAndSet) and isinstance(op.outcome, Ok):
             return f"process {op.process} found {describe_seen(op)}"
         return self.did(op)
@@ -135,8 +137,9 @@ def of_unknown_outcome(op: Op) -> str:
 def told_of_failed(saw: str, briefly: str, failed: Sequence[Op], acts: Acts) -> Told:
     """Explain that an op saw a value that only the ``failed`` operations can have written.
 
-    The two strings describe the op that saw the value: ``saw`` begins the full sentence ("process
-    4 read 7 at 1.2 s"), and ``briefly`` begins the headline ("process 4 read 7").
+    For example: "process 4 read 7 at 1.2 s, but the only write of that value was reported as
+    failed: process 2's write of 7 at 1.1 s". The argument ``saw`` is the part before the comma, and
+    ``briefly`` is its short form for the headline ("process 4 read 7").
     """
     first = failed[0]
     assert isinstance(first.outcome, Failed), "callers pass only failed operations"

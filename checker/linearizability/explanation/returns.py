@@ -2,8 +2,8 @@
 
 Suppose that a register held A, then B, and a later read returns A.  Some write of A (a *source*)
 must then have taken effect after B.  Each candidate is ruled out for one of three reasons: it had
-already completed, it is a compare-and-set whose expected value was gone, or another answer requires
-it to have taken effect earlier.
+completed before B, it is a compare-and-set whose expected value was gone, or another answer
+requires it to have taken effect earlier.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from hearsay.histories.op import Op, ProcessId, answer_of, changed, precedes
 
 _EVIDENCE_MAX: Final = 64
 _SOURCES_MAX: Final = 4
-"""An explanation rules out at most this many writes one by one; more would make it too long."""
+"""An explanation says for at most this many writes why they cannot have restored the value."""
 
 
 def tell_of_returns(
@@ -38,10 +38,10 @@ def tell_of_returns(
     Return None unless each op that may have restored the value can be ruled out separately.
 
     Args:
-        evidence: Ops that have no linearization, and include all their ``dependencies``.
-        model: Tells which values operations install and find.
+        evidence: A non-linearizable subset of the ops, with every write that they may have read.
+        model: Tells which value each operation writes or sees.
         acts: Describes operations.
-        budget: Applies to each search of the evidence; there is one search per candidate write.
+        budget: Limits the search that rules out one write; each write gets its own search.
     """
     answer = answer_of(accused)
     if answer is None or model.needs(accused.call, answer) is None or len(evidence) > _EVIDENCE_MAX:
@@ -85,7 +85,7 @@ class _Return:
         return (
             f"{self.acts.saw(self.seer)}, although {self.acts.attempt(other)} had finished at "
             f"{self.acts.clock(other.completed)}, before the {noun(self.seer.call)} began, and "
-            f"nothing can have brought {describe_seen(self.seer)} back: "
+            f"no write can have restored {describe_seen(self.seer)}: "
             f"{'; '.join(filter(None, reasons))}"
         )
 
@@ -94,9 +94,9 @@ class _Return:
         return self.model.needs(self.seer.call, answer_of(self.seer))
 
     def _other(self) -> Op | None:
-        """Return the latest op that proves the stale value was overwritten, or None.
+        """Return the latest op that shows that the value seen by ``self.seer`` was gone, or None.
 
-        Such an op saw or wrote another value, and ended before the stale op (``self.seer``) began.
+        Such an op saw or wrote another value, and ended before ``self.seer`` began.
         """
         before = [
             op
@@ -108,12 +108,12 @@ class _Return:
         return max(before, key=lambda op: (op.invoked, op.index), default=None)
 
     def _there(self, op: Op) -> object:
-        """Return the value that ``op`` wrote, or else the value that it saw."""
+        """Return the register's value right after ``op``: what it wrote, or, if nothing, saw."""
         installed = self.model.installs(op.call, answer_of(op))
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 
     def _reason(self, source: Op, other: Op) -> str | None:
-        """Return why ``source`` cannot have taken effect after ``other``, or None if unproven."""
+        """Say why the write ``source`` cannot have taken effect after ``other``; None if unsure."""
         late = changed(
             source,
             invoked=max(source.invoked, other.invoked),
@@ -138,8 +138,8 @@ class _Return:
             )
         what = f"{self.acts.did(stuck)} at {self.acts.clock(stuck.completed)}"
         if self.model.needs(stuck.call, answer_of(stuck)) == self._wanted:
-            return f"{which} must have taken effect earlier, or nothing explains why {what}"
-        return f"{which} cannot have restored it, or nothing explains why {what}"
+            return f"{which} must have taken effect earlier, to explain why {what}"
+        return f"{which} cannot have restored the value, or it would be impossible that {what}"
 
 
 def _certain(op: Op) -> Ok:

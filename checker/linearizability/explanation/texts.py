@@ -1,4 +1,4 @@
-"""Explain a read of a text that misses an earlier write or append."""
+"""Explain a stale read of a string that clients write and append to."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ def tell_of_texts(
 ) -> tuple[Told, list[Op]] | None:
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
-    A text begins with the value of the last write, and contains everything that was appended since.
-    So the read can only stem from a write whose value is a prefix of its answer. It is stale if it
-    misses a change (a write or append) that began after all such writes had ended, and that ended
-    before the read began.
+    The string begins with the value of the last write, and contains everything that was appended
+    since. So the read can only stem from a write whose value is a prefix of its answer. It is stale
+    if it misses a change (a write or append) that began after all such writes had ended, and that
+    ended before the read began.
 
     Args:
-        ops: All ops of the object, used to look up these writes.
+        ops: All ops of the object, among which to look for the read's possible writes.
         evidence: The ops among which to look for the change that was missed.
         read: The first op whose answer cannot be explained.
         clock: Formats moments.

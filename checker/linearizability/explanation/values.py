@@ -33,9 +33,9 @@ def tell_of_values(
     """Explain why the register cannot have held the value that ``accused`` saw, or return None.
 
     Args:
-        ops: All ops of the object, used to look up who installed a value.
+        ops: All ops of the object, used to look up who wrote a value.
         evidence: The ops that the explanation may name.  They have no linearization by themselves.
-        model: Tells which values operations install and find.
+        model: Tells which value each operation writes or sees.
         clock: Formats moments.
     """
     facts = _Facts(ops, model)
@@ -58,7 +58,7 @@ def tell_of_values(
 
 
 def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) -> str:
-    """Name the ops that may have installed the value that ``op`` found; return "" if none did.
+    """Name the ops that may have written the value that ``op`` saw; return "" if none did.
 
     The result is a clause to append to an explanation: "; 7 can only have come from process 2's
     write of 7, but ...".
@@ -82,7 +82,7 @@ def tell_of_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: Clock) 
 
 @dataclass(frozen=True, slots=True)
 class _Tale:
-    """The kinds of explanation that ``tell_of_values`` tries until one applies.
+    """Builds the explanations for ``tell_of_values``, which tries them until one applies.
 
     Each method takes an op and tries one reason why its answer is impossible. It returns None if
     that reason does not apply. ``changes`` are the compare-and-sets in the evidence that certainly
@@ -148,15 +148,15 @@ class _Tale:
             brief = self._stale(op, other)
             if self.facts.is_lost(other):
                 lost = describe_installed(other.call)
-                why = f"as if the write of {lost} had been lost: nobody ever saw it"
-                return Told(f"{finished}, {why}", name, brief)
+                why = f"nobody ever saw {lost}, so that write may have been lost"
+                return Told(f"{finished}; {why}", name, brief)
             return Told(f"{finished}: a stale value", name, brief)
         return None
 
     def replaced(self, op: Op) -> Told | None:
         """Explain a stale read: a compare-and-set had already replaced the value ``op`` saw.
 
-        This applies only if ``op`` and the compare-and-set must have seen the same write.
+        This applies only if ``op`` and the compare-and-set provably saw the same write.
         """
         for other in self.changes:
             if (
@@ -170,7 +170,7 @@ class _Tale:
                     f"{self.acts.saw(op)}, although {self.acts.attempt(other)} had finished at "
                     f"{self.clock(other.completed)}, before the {noun(op.call)} began: "
                     f"the value can only have come from {self.acts.attempt(sources[0])}, and "
-                    f"that change had already replaced it",
+                    f"process {other.process} had already replaced it",
                     "Stale read",
                     self._stale(op, other),
                 )
@@ -197,10 +197,10 @@ class _Tale:
         often = f"only {how_often(times)}"
         changers = " and ".join(f"process {each.process}" for each in rivals)
         return Told(
-            f"{claims} {both} succeeded, although the register took the value "
-            f"{describe_seen(op)} {often}: each of them must have replaced that value",
+            f"{claims} {both} succeeded, although {describe_seen(op)} appeared "
+            f"in the register {often}, and each of them replaced that value",
             "Lost update",
-            f"{changers} {both} replaced {describe_seen(op)}, which the register held {often}",
+            f"{changers} {both} replaced {describe_seen(op)}, which appeared {often}",
         )
 
     def both_at_once(self, one: Zone, other: Zone, model: ValueModel) -> Told:
@@ -281,7 +281,8 @@ class _Facts:
     def serving(self, op: Op) -> list[Op]:
         """Return the writes that ``op`` may have read from, given their values and timing.
 
-        If no write qualifies, fall back to an overwritten or failed one, as ``Sources.of`` does.
+        If there are none, return an overwritten or failed write of that value, if there is one, for
+        the explanation to name.
         """
         if self._sources is None:
             self._sources = Sources(self._ops, self._model)
@@ -303,10 +304,11 @@ class _Facts:
         return installed is not None and installed not in self._seen_first
 
     def sources_over(self, op: Op) -> Nanos:
-        """Return when the last write that ``op`` may have read from completed, or 0 for no bound.
+        """Return the time from which to look for an op that overwrote the value that ``op`` saw.
 
-        Only an op that began later can prove that the value was overwritten, so callers skip
-        earlier ones. There is no bound if the value has a single origin: see ``all_before``.
+        This is when the last write that ``op`` may have read from completed. It is 0 if the value
+        has a single origin (one write, or the initial state): a read may then show that the write
+        took effect long before it completed.
         """
         sources = self._sources_in_time(op)
         if len(sources) + self.is_initial(op) == 1:
@@ -314,11 +316,11 @@ class _Facts:
         return max((each.completed for each in sources), default=Nanos(0))
 
     def all_before(self, op: Op, other: Op) -> bool:
-        """Return whether ``other`` began after every write that ``op`` may have read took effect.
+        """Return whether the value that ``op`` saw was certainly written before ``other`` began.
 
-        That is certain if those writes had all completed. It is also certain if the value has a
-        single origin (one write, or the initial state), and some op had already seen the value.
-        Writes that began after ``op`` ended do not count.
+        That holds if all writes of the value had completed by then. It also holds if the value has
+        a single origin (one write, or the initial state), and some op had seen it by then. Writes
+        that began after ``op`` ended do not count.
         """
         sources = self._sources_in_time(op)
         if all(precedes(each, other) for each in sources):

@@ -22,10 +22,12 @@ _START: Final = Nanos(-1)
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """A stretch of time in which the register held ``values``, one after the other.
+    """A stretch of time in which the register must have held ``values``, one after the other.
+
+    It lasts at least from the completion of ``first`` to the invocation of ``last``.
 
     Attributes:
-        values: The values, ordered as the operations under examination mention them.
+        values: One value, or several that compare-and-sets link into a chain.
         first: The first op to complete among those that wrote or saw these values; None if they
             include the initial value, so that the stretch begins with the history.
         last: The last op to be invoked among those that wrote or saw these values.
@@ -50,12 +52,13 @@ def conflict(
     """Return two zones of the evidence that would each have to precede the other, or None.
 
     A ``Zone`` is the time for which the register must have held a value that was written only once.
-    The first zone of the pair has a positive length.
+    The first zone of the pair spans an interval of time; the second fits neither before nor after
+    it.
 
     Args:
-        ops: All ops of the object, used to look up which values were installed only once.
+        ops: All ops of the object, used to look up which values were written only once.
         evidence: The ops that the explanation may name.
-        model: Tells which values operations install and find.
+        model: Tells which value each operation writes or sees.
     """
     zones = _zones(ops, evidence, model)
     for one in zones:

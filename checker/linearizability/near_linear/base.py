@@ -35,8 +35,8 @@ class Clash(NotLinearizable):
 
     Attributes:
         evidence: The row numbers, ascending, of a non-linearizable subset of the ops. The subset
-            includes every possible writer of the values seen in it, so it refutes the whole
-            history.
+            includes every possible writer of the values seen in it, so no other op of the history
+            can explain them.
         core: The few rows of ``evidence`` that contradict each other, in the order in which
             ``hint`` mentions them.
         hint: The reason as a general sentence; explanations add the values and times.
@@ -56,7 +56,7 @@ class Rows:
 
     Attributes:
         row: Shape (n,), the position of each row in the ``Columns`` that it came from.
-        starts: Shape (k + 1,); the rows of key ``k`` are ``starts[k]:starts[k + 1]``.
+        starts: Shape (keys + 1,); the rows of key ``k`` are ``starts[k]:starts[k + 1]``.
         values: The values that the numbers in ``argument``, ``expected`` and ``result`` stand for.
 
     The other attributes are as in ``Columns``.
@@ -106,7 +106,7 @@ class Rows:
         return int(self.starts[key]), int(self.starts[key + 1])
 
     def only(self, positions: Int64s, starts: Int64s) -> Rows:
-        """Return the ops at ``positions``; ``starts`` says where each key begins in the result."""
+        """Return the ops at ``positions``; ``starts`` must give each key's first row among them."""
         return replace(self._taken(positions), row=self.row[positions], starts=starts)
 
     def part(self, key: int) -> Rows:
@@ -115,14 +115,14 @@ class Rows:
         return self.only(np.arange(low, high), np.array([0, high - low]))
 
     def kinds(self, *names: str) -> Int64s:
-        """Return the position of each row's function in ``names``, or -1 for any other function."""
+        """Return, for each row, the index in ``names`` of its function; -1 if it is not listed."""
         table = np.full(len(FUNCTIONS), -1, dtype=np.int64)
         for kind, name in enumerate(names):
             table[FUNCTIONS.index(name)] = kind
         return table[self.f]
 
     def number_of(self, value: Scalar) -> int:
-        """Return the index of ``value`` in ``values``, or -2 if it does not occur there.
+        """Return the index of ``value`` in ``self.values``; -2 if absent (-1 means "no value").
 
         Cost: O(values).
         """
@@ -148,11 +148,11 @@ _PER_ROW: Final = (
 )
 
 Algorithm: TypeAlias = Callable[[Rows], Sequence[Answer[Clash]]]
-"""A check that returns one answer per key. Answers name ops by their position in the input."""
+"""A check that returns one result per key. Results name ops by their position in the input."""
 
 
 def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
-    """Run ``algorithm`` on each key; the answers name ops by their position in ``columns``."""
+    """Run ``algorithm`` on each key; the results name ops by their position in ``columns``."""
     from hearsay.checker.linearizability.near_linear.ties import spread, touching
 
     rows = Rows.of(columns)
@@ -166,14 +166,18 @@ def judge(columns: Columns, algorithm: Algorithm) -> tuple[Answer[Clash], ...]:
                 answers[key] = _mapped(answer, stricter.row)
             else:
                 answers[key] = Undecided(
-                    reason="the verdict depends on the order of operations of which one begins at"
-                    " the very moment at which the other ends"
+                    reason="one operation begins exactly when another ends, and the verdict"
+                    " depends on their order"
                 )
     return tuple(answers)
 
 
 def clash_of(evidence: set[int], core: Sequence[int], hint: str) -> Clash:
-    """Return a ``Clash`` whose evidence is the union of the rows ``evidence`` and ``core``."""
+    """Build the proof of a violation from row numbers of ops.
+
+    ``core`` has the few ops that contradict each other, and ``hint`` says why. ``evidence`` has the
+    further ops that the proof needs.
+    """
     return Clash(evidence=tuple(sorted({*evidence, *core})), core=tuple(core), hint=hint)
 
 

@@ -42,7 +42,7 @@ def dispatch_all(
 ) -> tuple[Answer[Clash], ...]:
     """Judge each key as ``dispatch`` does, all in one pass.
 
-    The answers are in the order of ``columns.keys``; their row numbers refer to ``columns``.
+    The results are in the order of ``columns.keys``, and name ops by their position in ``columns``.
     """
     algorithm = _algorithm(model_name, initial)
     if algorithm is None:

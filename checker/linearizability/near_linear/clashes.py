@@ -1,4 +1,4 @@
-"""Find violations of a register that are certain even where values were written more than once.
+"""Find violations that involve a value written only once, even if a register's other values repeat.
 
 If only one write can have installed a value, the register holds that value during one stretch of
 time, whatever the rest of the history is like (Gibbons & Korach 1997). Three things are therefore
@@ -22,7 +22,7 @@ _READ, _WRITE, _CAS = range(3)
 
 _PHANTOM: Final = "nothing wrote the value that was seen"
 _EARLY: Final = "the value was seen before its only write began"
-_WITHIN: Final = "another value was written while the register must have held this one"
+_WITHIN: Final = "another value was written while the register must have held the value seen"
 
 
 def clash(rows: Rows, key: int, first: int) -> Clash | None:

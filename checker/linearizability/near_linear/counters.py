@@ -1,12 +1,12 @@
 """Decide whether a counter that never decreases is linearizable.
 
-Sums only grow, so operations that return the sum are ordered by it. Between neighboring sums there
-may be a gap, which must be filled by increments that did not return a sum. The gaps are filled in
-order, each with the increments that ended first.
+The counter's value (the *sum*) only grows, so it orders the operations that return it. Between
+neighboring sums there may be a gap, which must be filled by increments that did not return a sum.
+The gaps are filled in order, each with the increments that ended first.
 
-Example: reads return 0 in [1, 2], 1 in [4, 5] and 2 in [6, 7]; two increments by 1 do not return
-their sums, one in [0, 3] and one in [0, 9]. The one that ended first fills the gap from 0 to 1, and
-the other one the gap from 1 to 2.
+Example, with time intervals in brackets: reads return 0 in [1, 2], 1 in [4, 5] and 2 in [6, 7]; two
+increments by 1 do not return their sums, one in [0, 3] and one in [0, 9]. The one that ended first
+fills the gap from 0 to 1, and the other one the gap from 1 to 2.
 """
 
 from __future__ import annotations
@@ -37,16 +37,16 @@ _SUM_MAX: Final = 2**60  # Sums of larger numbers might not fit into 64 bits.
 _FINE, _FOREIGN, _FALLS, _AMOUNTS, _BELOW, _TWICE, _PASSED, _LATE, _SHORT, _LOST = range(10)
 _REASONS: Final = {
     _FOREIGN: "the history has an operation that a counter of integers does not support",
-    _FALLS: "an increment is negative",
+    _FALLS: "this algorithm cannot handle a negative increment",
     _AMOUNTS: "cannot order increments that returned no value and add different amounts",
 }
 _HINTS: Final = {
-    _BELOW: "the sum is smaller than the initial one",
+    _BELOW: "the counter is below its initial value",
     _TWICE: "these two increments both raised the counter to the same value",
     _PASSED: "the increment jumped over a counter value that another operation saw",
-    _LATE: "the second operation ended before the first began, yet shows a larger counter value",
-    _SHORT: "too few increments had begun by then to reach this sum",
-    _LOST: "the sum lacks an increment that had ended before the call began",
+    _LATE: "one operation ended before the other began, yet shows a larger counter value",
+    _SHORT: "too few increments had begun in time to reach this counter value",
+    _LOST: "the counter value lacks an increment that had ended before the value was asked for",
 }
 
 # The role of a row: it plays none, it saw the sum, it incremented and returned the sum, it
@@ -58,8 +58,8 @@ def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its counter are linearizable.
 
     The algorithm covers reads, and increments that are not negative. Increments that do not return
-    the sum must all be of one amount, unless the increments that do return it account for every
-    step from one observed sum to the next.
+    the new value must all add the same amount. That does not matter if the other increments alone
+    account for every rise between observed values.
 
     Correctness: The counter only grows, so the operations that returned its value (the *sum*) are
     ordered by that value. One pass checks that this order agrees with real time.
@@ -96,10 +96,13 @@ def _codes(rows: Rows, initial: int | None) -> tuple[Int64s, Int64s, Int64s]:
 
 
 def _numbers(rows: Rows) -> tuple[Int64s, Int64s, Int64s]:
-    """Return three arrays: each row's increment, its returned sum, and a flag for "both usable".
+    """Return three arrays that give, for each op, the integers in its call and its answer.
 
-    An increment or sum is FOREVER if it is absent, not an integer, or too large. The flag is 0 if
-    an increment has no usable amount or a returned sum is unusable, else 1.
+    1. The amount that it adds.
+    2. The counter value that it returned.
+    3. A flag: 0 if its amount or returned value is not a usable integer, else 1.
+
+    The first two hold ``FOREVER`` for a number that is absent, not an integer, or too large.
     """
     values = [
         value if type(value) is int and abs(value) < _SUM_MAX else FOREVER for value in rows.values
@@ -123,9 +126,9 @@ def _answer(
 
 
 def _violation(rows: Rows, key: int, initial: int | None, code: int, core: list[int]) -> Clash:
-    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
+    """Build the proof of a violation; ``code`` is its kind, and ``core`` has the ops at fault.
 
-    Where needed, the evidence also has the increments that may have preceded those rows, and a
+    Some kinds need more ops as evidence: the increments that may have taken effect earlier, and a
     minimal set of reads.
     """
     low, high = rows.span(key)
@@ -196,13 +199,15 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _roles(low, high, kind, outcome, amount, total, fits, initial, role, named):  # type: ignore[no-untyped-def]
-    """Group the ops ``low:high`` by what they reveal about the counter, and fill ``role``.
+    """Record in ``role`` what each of the ops ``low:high`` reveals about the counter.
 
     For example, a read is ``_SEEN``, an increment that returned the new value is ``_TOLD``, and one
     that returned nothing is ``_FREE``.
 
-    Return a pair. The first part is ``_FINE``, or the code of a problem. The second is the amount
-    that every ``_FREE`` increment adds: 0 if there are none, -1 if their amounts differ.
+    Returns:
+        code: ``_FINE``, or the problem that was found.
+        unit: The amount added by each increment that returned nothing. It is 0 if there are no such
+            increments, and -1 if their amounts differ.
     """
     unit = 0
     for at in range(low, high):
@@ -306,10 +311,11 @@ def _in_time(sums, earliest, latest, invoked, completed, named):  # type: ignore
 def _fill(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, unit, sums, link, earliest, latest, named, level
 ):
-    """Explain each rise between two observed counter values by increments that returned nothing.
+    """Assign the increments that returned nothing to the gaps between observed counter values.
 
-    ``sums`` has the observed values, ascending. An increment that is placed after ``sums[p]`` gets
-    ``2 * p + 1`` in ``level``. Return ``_FINE``, or an error code if no placement was found.
+    ``sums`` has the observed values, ascending. ``level`` receives each increment's sort key in the
+    linearization: ``2 * p + 1`` for the gap after ``sums[p]``. Return ``_FINE``, or an error code
+    if no assignment was found.
     """
     gaps = sums.size
     # Each gap gets the last invocation among the operations before it, and the first completion

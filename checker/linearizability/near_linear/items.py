@@ -1,4 +1,4 @@
-"""Find out during which time each item must have been in its queue, stack or priority queue.
+"""Compute when each item must have been in its queue, stack or priority queue.
 
 The algorithms for all three containers share these kernels. They match each item's *put* (enqueue)
 with its *take* (dequeue), so items must have distinct values. The result is an array named
@@ -40,7 +40,7 @@ FINE, PHANTOM, TAKEN_TWICE, EARLY, AMBIGUOUS, FOREIGN, ORDER, EMPTY, UNTAKEN, SE
 """Codes for what a kernel found on a key; each type of container uses some of them."""
 
 REASONS: Final = {
-    AMBIGUOUS: "an item that was taken may have been put in more than once",
+    AMBIGUOUS: "cannot tell which enqueue a dequeued item came from: several had that value",
     FOREIGN: "the history has an operation other than enqueue and dequeue",
     SEARCH: "the verdict depends on which items the indeterminate dequeues took",
 }
@@ -123,7 +123,7 @@ def pair(  # type: ignore[no-untyped-def]
 
 @jit
 def stretches(items, many, bounds):  # type: ignore[no-untyped-def]
-    """Fill ``bounds`` with the intervals of time in which the container cannot be empty.
+    """Fill ``bounds`` with the intervals of time in which the queue or stack cannot be empty.
 
     ``bounds[0]`` holds their beginnings and ``bounds[1]`` their ends, both exclusive. They are
     ascending and disjoint. Return how many there are.
@@ -143,9 +143,10 @@ def stretches(items, many, bounds):  # type: ignore[no-untyped-def]
 
 @jit
 def gap_from(time, bounds, count):  # type: ignore[no-untyped-def]
-    """Return the earliest moment from ``time`` on at which the container may be empty.
+    """Return the earliest moment from ``time`` on at which the queue or stack may be empty.
 
-    ``bounds`` and ``count`` come from ``stretches``.
+    The first ``count`` columns of ``bounds`` are the intervals in which it cannot be empty, as
+    computed by ``stretches``.
     """
     left, right = 0, count
     while left < right:
@@ -202,9 +203,8 @@ def answer_of(
     Args:
         code: The code that the kernel returned.
         core: The indices of the ops that contradict each other, padded with -1.
-        hints: The message for each violation code that only the caller's algorithm (queue, stack or
-            priority queue) can find.
-        violation: A callback that builds the ``Clash`` from a code in ``hints`` and its rows.
+        hints: Maps the violation codes of the caller's own algorithm to their messages.
+        violation: Builds the ``Clash`` for those codes, from ``code`` and the unpadded ``core``.
         witness: A callback that computes the linearization, used if the code is ``FINE``.
     """
     named = [at for at in core if at >= 0]
@@ -235,7 +235,10 @@ def ops_there(rows: Rows, items: Int64s, empty: int) -> set[int]:
 
 
 def covering(items: Int64s, begin: int, end: int) -> list[int]:
-    """Choose a few items so that at each time in ``begin..end``, one must be in the container.
+    """Choose a few items that prove that a queue or stack was never empty in ``begin..end``.
+
+    At each of those times, at least one chosen item was certainly in it. Return their column
+    numbers in ``items``.
 
     Raises:
         ValueError: The items leave a gap.
@@ -257,5 +260,5 @@ def covering(items: Int64s, begin: int, end: int) -> list[int]:
 
 
 def ops_of(items: Int64s, chosen: Sequence[int]) -> list[int]:
-    """Return the operations that put these items in and took them."""
+    """Return the enqueues and dequeues of the ``chosen`` items."""
     return [int(at) for item in chosen for at in items[[PUT, TAKE], item] if at >= 0]

@@ -46,8 +46,8 @@ _REASONS: Final = {
 }
 _HINTS: Final = {
     _PHANTOM: "an element was read more often than it was appended",
-    _APART: "neither of the two lists begins with the other",
-    _LATE: "the second operation ended before the first began, but the list implies the opposite",
+    _APART: "neither of the two lists is a prefix of the other",
+    _LATE: "one operation ended before the other began, but the list implies the opposite order",
     _LOST: "the read lacks an element whose append had ended before the read began",
 }
 
@@ -60,10 +60,10 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
     Correctness: A list only grows, so everything that was read is a prefix of the longest read,
     which gives the place of each element that was seen. That orders the operations: append of the
-    first element, reads of length 1, append of the second, and so on. Only reads of one length, and
-    appends that nobody saw, which come last, are not ordered among themselves. A linearization
-    exists unless that order contradicts real time, which one pass checks by keeping the latest
-    invocation so far. An indeterminate append that nobody saw need not have happened.
+    first element, reads of length 1, append of the second, and so on. Appends that nobody saw come
+    last, in any order. Reads of the same length may also be in any order. A linearization exists
+    unless that order contradicts real time, which one pass checks by keeping the latest invocation
+    so far. An indeterminate append that nobody saw need not have happened.
 
     Cost: O(n + the elements of the distinct lists read).
     """
@@ -120,7 +120,7 @@ class Numbers:
         self._plain = dict(zip(self._values, self._numbers, strict=True))
 
     def of(self, elements: Sequence[Scalar]) -> Int64s:
-        """Return the number of each element, -1 for one that is not in the table."""
+        """Return the index of each element in ``Rows.values``, or -1 if this map lacks it."""
         if is_plain(self._kinds.union(map(type, elements))):
             found = [self._plain.get(element, -1) for element in elements]
         else:
@@ -130,7 +130,7 @@ class Numbers:
 
 
 def is_plain(kinds: set[type]) -> bool:
-    """Return whether ``==`` cannot confuse values of these types, as it does 1, 1.0 and True."""
+    """Return whether ``==`` is exact for these types: it is not if they mix 1, 1.0 and True."""
     return len(kinds & {bool, int, float}) <= 1
 
 
@@ -145,8 +145,8 @@ def same_prefixes(longest: tuple[Scalar, ...], lists: Sequence[tuple[Scalar, ...
 def decide_placed(rows: Rows, place: Int64s) -> list[Answer[Clash]]:
     """Decide for each key whether its list is linearizable, from precomputed list positions.
 
-    ``place`` comes from ``places``. It has the index of each appended element in the longest list
-    that was read, and the length of each read.
+    ``place`` has one number per op. For a read, it is the length of the list returned. For an
+    append, it is the index of its element in the longest list that was read.
     """
     codes = np.zeros(rows.keys, dtype=np.int64)
     named = np.full((rows.keys, 2), -1, dtype=np.int64)
@@ -167,10 +167,11 @@ def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> 
 
 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
+    """Build the proof of a violation; ``code`` is its kind, and ``core`` has the ops at fault.
 
-    Two kinds of ops are added to make ``Clash.evidence`` complete: a read that shows the elements
-    appended in ``core``, if any were seen; and the appends of all elements in the included reads.
+    The evidence must stand on its own, so it gets more ops. If any read saw the appends in
+    ``core``, one such read is added. Then every element that a read in the evidence shows gets its
+    append.
     """
     named = [at for at in core if at >= 0]
     low, high = rows.span(key)

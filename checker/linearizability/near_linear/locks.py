@@ -1,8 +1,8 @@
 """Decide whether a lock or semaphore is linearizable, if each owner makes one call at a time.
 
 Let each acquire call take effect as late as possible, at its completion, and each release as early
-as possible, at its invocation. That leaves the fewest permits held at any moment. If even these are
-too many, nothing explains the history.
+as possible, at its invocation. That leaves the fewest permits held at any moment. If even then too
+many are held, nothing explains the history.
 
 Example: a acquires a mutex in [0, 5] and releases it in [8, 10], and b acquires it in [3, 9]. So a
 holds it from time 5 to time 8, and b from time 9 on. Had b acquired it in [3, 7], both would have
@@ -35,12 +35,12 @@ _FINE, _FOREIGN, _OVERLAP, _UNSURE, _UNHELD, _FULL, _TOKENS, _TIED = range(8)
 _REASONS: Final = {
     _FOREIGN: "the history has an operation that this lock model does not support",
     _OVERLAP: "an owner had two calls in flight at the same time",
-    _UNSURE: "cannot order an owner's calls: it called again after an indeterminate call",
+    _UNSURE: "cannot order the calls of a lock owner that went on after an indeterminate call",
     _TIED: "cannot order fencing tokens whose acquisitions completed at the same moment",
 }
 _HINTS: Final = {
     _UNHELD: "this owner did not hold the lock",
-    _FULL: "other owners held the lock during the whole call",
+    _FULL: "other owners held the lock during the whole acquire call",
     _TOKENS: "the fencing token is not larger than one that the lock gave out earlier",
 }
 
@@ -49,7 +49,7 @@ class Lock(Enum):
     """The kind of a lock. Kernels receive its integer ``value`` as their argument ``lock``."""
 
     PERMITS = 0
-    """There are a number of permits, of which an owner may hold several."""
+    """A semaphore: there are a number of permits, of which an owner may hold several."""
     REENTRANT = 1
     """One owner holds the lock at a time, and may acquire it again."""
     FENCED = 2
@@ -67,8 +67,8 @@ def decide_keys(rows: Rows, lock: Lock = Lock.PERMITS, permits: int = 1) -> list
     owner's order and leaves the fewest permits held at every moment, so if it fails, all others
     fail too. For the same reason, assume that an indeterminate acquisition never happened and that
     an indeterminate release happened immediately. Fencing tokens must also grow in the order of the
-    acquisitions. That order is the only one possible, since an owner must have released the lock
-    before another one gets it.
+    acquisitions. A fenced lock has one holder at a time, so the acquisitions have no other possible
+    order.
 
     Cost: O(n log n).
     """
@@ -252,8 +252,9 @@ def _owners(  # type: ignore[no-untyped-def]
 def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
     """Check that at most ``permits`` are held at once, and that fencing tokens grow.
 
-    ``moment`` and ``change`` come from ``_owners``. Return ``_FINE``, ``_FULL`` (too many held),
-    ``_TOKENS`` (a token did not grow), or another code if the tokens cannot be judged.
+    Each op takes effect at its ``moment``, and adds its ``change`` to the permits held. Return
+    ``_FINE``, ``_FULL`` (too many held), ``_TOKENS`` (a token did not grow), or another code if the
+    tokens cannot be judged.
     """
     order = np.empty(high - low, dtype=np.int64)
     many = 0

@@ -62,11 +62,12 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     are assumed to have taken nothing. If no linearization fits that assumption, the key is
     undecided.
 
-    Correctness: An item must be in the queue after the latest possible time of its enqueue and
-    before the earliest possible time of its dequeue. During that interval no larger item can be
+    Correctness: Each item has an interval in which it is certainly in the queue: its enqueue must
+    have taken effect, and its dequeue cannot have yet. During that interval no larger item can be
     dequeued. Go through the items, smallest first, and dequeue each at the first moment outside the
-    intervals of all smaller items. This wait costs larger items nothing, since they have to wait
-    for the same smaller items. A dequeue that found nothing needs a moment outside all intervals.
+    intervals of all smaller items. Delaying a dequeue in this way never hinders a larger item,
+    which has to wait for the same smaller items anyway. A dequeue that found nothing needs a moment
+    outside all intervals.
 
     Cost: O(n log n), since blocked moments are skipped with a union-find structure (``last_of``).
     """
@@ -175,7 +176,8 @@ def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
     """Fill ``moments`` with the earliest time at which each item can be dequeued.
 
     ``order`` lists the items, smallest first. Return the first item that cannot be dequeued,
-    because a smaller item is in the queue during the whole call. Return -1 if there is none.
+    because a smaller item is in the queue during its whole dequeue call. Return -1 if there is
+    none.
     """
     times = distinct(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
     # From each moment ``last_of`` leads to the next one at which no item so far has to be there.

@@ -1,8 +1,8 @@
 """Decide whether a FIFO queue or an unordered queue is linearizable.
 
-Items must be told apart by their values. A FIFO queue has a linearization unless one item went in
-before another and came out after it, or a dequeue found nothing while some item had to be in the
-queue. In an unordered queue, only the latter is a violation.
+The items must have distinct values. A FIFO queue has a linearization unless one item went in before
+another and came out after it, or a dequeue found nothing while some item had to be in the queue. In
+an unordered queue, only the latter is a violation.
 
 Example: 1 is put in during [0, 1] and 2 during [2, 3]; 2 is taken in [4, 5] and 1 in [6, 7]. Only
 a queue without order does that.
@@ -62,8 +62,9 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
     Correctness: Items leave in the order in which they entered. So item a precedes item b if real
     time orders their enqueues or their dequeues that way. Each of these two relations is an
-    interval order: given a < b and c < d, also a < d or c < b. So every cycle can be shortened to
-    length two, and an order exists unless some item went in before another and came out after it.
+    interval order: given a < b and c < d, also a < d or c < b. So every cycle of "precedes" can be
+    shortened to two items, and an order exists unless some item went in before another and came out
+    after it.
 
     A dequeue that found nothing needs a moment at which no item has to be in the queue. Such a
     moment divides the items into those that are gone and those to come, and none of the latter
@@ -71,7 +72,8 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
     If an item was never seen to leave, but an item behind it was, an indeterminate dequeue must
     have removed it. That dequeue has a deadline: it must have begun before any later item's dequeue
-    ended. The earliest indeterminate dequeues go to the items with the earliest deadlines.
+    ended. The earliest indeterminate dequeues are assigned to the items with the earliest
+    deadlines.
 
     Cost: O(n log n).
     """
@@ -82,7 +84,7 @@ def decide_unordered_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its unordered queue are linearizable.
 
     Correctness: Without order, items do not block each other. The only constraint is that a dequeue
-    that found nothing needs a moment at which no item has to be in the queue.
+    that found nothing needs a moment at which the queue can be empty.
 
     Cost: O(n log n).
     """
@@ -129,8 +131,8 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
     ``found_nothing``, shape (2, m), has the start and end times of dequeues that found nothing.
 
     Return three parallel lists, sorted by deadline. The first has the items, and the second the
-    deadline by which each must have left. The third has the cause of each deadline: a later item
-    that was dequeued, or -1 for a dequeue that found nothing.
+    deadline by which each must have left. The third has the cause of each deadline: an item behind
+    it that was dequeued, or -1 for a dequeue that found nothing.
     """
     gone = np.flatnonzero(items[TAKE] >= 0)
     shows = np.concatenate((gone, np.full(found_nothing.shape[1], -1)))
@@ -154,10 +156,11 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
 
 
 def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Assume that the indeterminate dequeues removed the items that had to leave soonest.
+    """Guess that the indeterminate dequeues removed the items that had to leave soonest.
 
-    Return the same three results as ``pair_part``. The guessed dequeues are entered in the first
-    (the array of items), and omitted from the third (the indeterminate dequeues).
+    Return, like ``pair_part``, the array of items, the dequeues that found nothing, and the
+    indeterminate dequeues. A dequeue that the guess uses is left out of the last list, and is
+    recorded as its item's dequeue (``items[TAKE]``).
     """
     items, empties, unsure = pair_part(rows, key)
     found_nothing = np.stack((rows.invoked[empties], rows.completed[empties]))
@@ -169,7 +172,7 @@ def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
 
 
 def _is_explained(rows: Rows, key: int) -> bool:
-    """Return whether all answers fit if indeterminate dequeues did what ``_supposed`` guesses.
+    """Return whether the guess of ``_supposed`` about indeterminate dequeues explains all answers.
 
     False does not prove a violation, since another guess may explain them.
     """
@@ -240,7 +243,7 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _overtaken(items, many, named):  # type: ignore[no-untyped-def]
-    """Return ``ORDER`` if some item went in before another and came out after it, else ``FINE``."""
+    """Return the violation ``ORDER`` if an item overtook another in the queue, else ``FINE``."""
     order = ascending(items[PUT_BY, :many])
     at, last = 0, -1
     for item in range(many):
@@ -263,7 +266,7 @@ def _left_behind(items, many, unsure, jokers, invoked, named):  # type: ignore[n
     """Check that indeterminate dequeues can account for all items that vanished from the queue.
 
     An item vanished if no answered dequeue returned it, although an item behind it came out. Return
-    a pair: ``FINE`` or the violation ``UNTAKEN``, and the number of vanished items.
+    (code, number of vanished items). The code is ``FINE``, or the violation ``UNTAKEN``.
     """
     # ``earliest[i]`` is the item whose take ended first, among the items from i on.
     earliest = np.empty(many + 1, dtype=np.int64)
@@ -346,7 +349,7 @@ def _settle(order, segment, moments, items, puts, takes):  # type: ignore[no-unt
 
     Items must enter and leave in the sequence given by ``order``. ``moments`` has the sorted times
     at which the queue must be empty. ``segment[item]`` says how many of these times come before the
-    item's put.
+    item's enqueue.
     """
     put, take = START, START
     for at in range(order.size):

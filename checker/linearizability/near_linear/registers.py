@@ -6,8 +6,8 @@ value all the time between them; otherwise (a *backward* zone) one moment betwee
 The history is not linearizable if two zones each have to precede the other. A compare-and-set joins
 the zones of the value that it replaced and the value that it installed.
 
-Example: write 1 in [0, 10], write 2 in [20, 30], read 1 in [40, 50]. The register must hold 1 from
-time 10 to time 40, which leaves no moment for the 2.
+Example, with [start, end] times: write 1 in [0, 10], write 2 in [20, 30], read 1 in [40, 50]. The
+register must hold 1 from time 10 to time 40, which leaves no moment for the 2.
 
 Sources: Gibbons & Korach, "Testing shared memories", SIAM J. Comput. 26 (1997); zones after Golab,
 Li & Shah, "Analyzing consistency properties for fun and profit" (PODC 2011).
@@ -42,7 +42,7 @@ _FINE, _PHANTOM, _CLAIMS, _CYCLE, _INSIDE, _ZONES, _TWICE, _FOREIGN, _SILENT = r
 _REASONS: Final = {
     _TWICE: "cannot tell which write an operation saw: its value has several possible sources",
     _FOREIGN: "the history has an operation that a register does not support",
-    _SILENT: "a read or compare-and-set did not return the register's value",
+    _SILENT: "a read or compare-and-set did not return the value that it found",
 }
 _HINTS: Final = {
     _PHANTOM: "nothing wrote the value that was seen",
@@ -64,13 +64,13 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     installation in between. A compare-and-set follows all operations that saw the value it
     replaced. So the operations on values that are linked by compare-and-sets form one block, and
     their order within it is known, except among reads of one value. That order must not contradict
-    real time, which one pass checks by keeping the latest invocation so far.
+    real time. A single pass over the block checks this.
 
     It remains to order the blocks. Let f(A) be the earliest completion and s(A) the latest
-    invocation within block A. Then A must precede B if f(A) < s(B). Suppose that this relation has
-    a cycle, and let A be the block with the least f in it. Any other block B in the cycle has a
-    predecessor P, so f(A) <= f(P) < s(B). Thus A must precede all of them, even its own
-    predecessor. So it is enough to look for two blocks that must each precede the other.
+    invocation within block A. Then A must precede B if f(A) < s(B). An order exists unless this
+    relation has a cycle, and it is enough to look for cycles of two blocks. To see why, take any
+    cycle, and let A be its block with the least f. Every other block B in it has a predecessor P,
+    so f(A) <= f(P) < s(B). Thus A must precede all of them, even its own predecessor.
 
     If nobody saw what an indeterminate operation installed, it can be left out. Otherwise it did
     happen, and so did whatever installed the value that it found.
@@ -94,10 +94,10 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 
 
 def _is_ambiguous(rows: Rows, kind: Int64s, first: int) -> bool:
-    """Return whether a value that was seen may have been installed twice (the code ``_TWICE``).
+    """Return whether some op saw a value that may have been written more than once.
 
-    The kernel would find this too, but the shortcut saves compiling it. Return False if the history
-    has an unsupported operation or answer, so that the kernel reports that instead.
+    The kernel ``_decide`` also detects this, but checking here first can spare us compiling it.
+    Return False if the history has an unsupported operation or answer, which the kernel reports.
     """
     seeing = (rows.outcome == OK) & (kind != _WRITE)
     if (kind < 0).any() or (rows.result[seeing] < 0).any():
@@ -122,11 +122,11 @@ def _answer(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Ans
 
 
 def _violation(rows: Rows, key: int, first: int, code: int, core: list[int]) -> Clash:
-    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
+    """Return a ``Clash`` for the conflicting ops; ``core`` has their indices, ``code`` the reason.
 
-    Two kinds of ops are added to make ``Clash.evidence`` complete: the write of each value that an
-    included op saw; and for each included indeterminate write, an op that saw its value and so
-    proves that it happened.
+    The evidence must be a violation by itself, so more ops are added to it. Each op that saw a
+    value brings in the write of that value. Each indeterminate write brings in an op that saw its
+    value, as proof that it happened.
     """
     low, high = rows.span(key)
     kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
@@ -212,9 +212,9 @@ def _index(  # type: ignore[no-untyped-def]
 ):
     """Fill ``scratch`` with the operations that wrote, replaced and saw each value.
 
-    Return ``_FINE`` if each value that was seen was installed exactly once, and replaced by at most
-    one compare-and-set. Otherwise return another code, and put the indices of any offending ops
-    into ``named``.
+    Return ``_FINE`` if each value that was seen was written exactly once, and replaced by at most
+    one compare-and-set. Otherwise return another code; the output array ``named`` then receives the
+    indices of any offending ops.
     """
     seen, maker, makers = scratch[_SEEN], scratch[_MAKER], scratch[_MAKERS]
     claim, earliest, latest = scratch[_CLAIM], scratch[_EARLIEST], scratch[_LATEST]
@@ -282,16 +282,19 @@ def _walk(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, expected, first,
     scratch, zones, named,
 ):  # fmt: skip
-    """Check each chain of ops against real time; return ``_FINE`` or the code of a violation.
+    """Check the order of ops within each chain; return ``_FINE`` or the code of a violation.
 
-    A *chain* is a write (or the initial value), the compare-and-sets that build on it, and the
-    reads of their values. Its *zone* is the time between its first completion and its last
-    invocation. The results go into ``zones``:
+    A *chain* is a write, the compare-and-sets that build on it, and the reads of their values. For
+    example: write 1, read 1, cas 1 to 2, read 2. Real time must not contradict that order.
 
-    - If op i is the last of its chain to be invoked, ``zones[0:3, i]`` is the chain's first op to
-      complete, the time of that completion, and the chain's write. The chain of the initial value
-      has -1, ``START`` (before all times) and -1. For all other ops, ``zones[0, i]`` is -2.
-    - If op i wrote a value, ``zones[3:5, i]`` is its chain's write and its position in the chain.
+    Each chain is summarized in ``zones``, in the column of its last op to be invoked:
+
+    - Row 0: the chain's first op to complete. In all other columns, this row holds -2.
+    - Row 1: the time of that completion.
+    - Row 2: the chain's write.
+
+    The initial value counts as written by op -1 at the time ``START``. Every op that wrote a value
+    also gets its chain's write in row 3, and its own position in the chain in row 4.
     """
     seen, claim = scratch[_SEEN], scratch[_CLAIM]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]
@@ -349,12 +352,12 @@ def _walk(  # type: ignore[no-untyped-def]
 
 @inner_jit
 def _compare(low, high, invoked, zones, named):  # type: ignore[no-untyped-def]
-    """Return ``_ZONES`` if two chains of ops (see ``_walk``) must each precede the other.
+    """Return the violation ``_ZONES`` if two chains must each precede the other, else ``_FINE``.
 
-    Otherwise return ``_FINE``. If a chain's first completion precedes its last invocation, the
-    chain occupies the register for all the time between: a *forward zone*. Any other chain needs
-    just one moment between these two times: a *backward zone*. Forward zones must not overlap, and
-    no backward zone may lie inside a forward zone.
+    A *chain* is a write and the ops that depend on its value. Let f be its first completion and s
+    its last invocation. If f < s, the register must hold the chain's values from f to s: a *forward
+    zone*. Otherwise one moment between s and f is enough: a *backward zone*. Forward zones must not
+    overlap, and no backward zone may lie inside a forward zone.
     """
     ends = np.empty(high - low, dtype=np.int64)
     forward = 0
@@ -397,11 +400,11 @@ def _place(  # type: ignore[no-untyped-def]
 ):  # fmt: skip
     """Fill ``point`` with a four-part sort key for each op; sorting by it gives a linearization.
 
-    Each chain (a write and the ops that depend on its value) stays together. The key is:
+    A *chain* is a write and the ops that depend on its value; these stay together. It is *forward*
+    if it spans a period, because one of its ops completed before another began. The key is:
 
-    1. The chain's time. If one of its ops completed before another began (a *forward* chain), this
-       is its first completion. Otherwise it is the chain's last invocation, postponed to the end of
-       any forward chain that occupies the register at that moment.
+    1. The chain's time: its first completion if it is forward, else its last invocation. If that
+       invocation falls within the period of a forward chain, the end of that period is used.
     2. 1 for a forward chain, else 0.
     3. The chain's number.
     4. The op's rank within the chain, or -1 if the op is left out of the linearization.

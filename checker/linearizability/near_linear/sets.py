@@ -1,8 +1,9 @@
 """Decide whether a set is linearizable, if no element that was seen was added twice.
 
-Two kinds of histories are covered. If nothing was removed, the set only grows. The reads can then
-be ordered by size, and each element was added between the last read that lacks it and the first
-that has it. If no op reads the whole set, each element is judged as an object of its own.
+Two kinds of histories are covered. In the first, nothing is removed, so the set only grows. The
+reads can then be ordered by size, and each element was added between the last read that lacks it
+and the first that has it. In the second, no op reads the whole set, so each element is judged as an
+object of its own.
 
 Example of a violation: "a" is added during the time [0, 1] and "b" during [2, 5]. A read during [3,
 4] returns {"b"}. It lacks "a", although that addition had ended before the read began.
@@ -31,11 +32,11 @@ from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER
 
 UNSEEN: Final = -1
-"""The result of ``places`` for an op without a position, such as an add that no read shows."""
+"""A marker in the arrays from ``places``: the op is neither a read nor an add that was read."""
 ODD: Final = -2
-"""The result of ``places`` for a read that a growing set cannot have answered.
+"""A marker from the function ``places``: the read is impossible for a set that only grows.
 
-Either the answer is malformed, or it does not contain the next smaller set that was read.
+Either its answer is malformed, or it lacks an element that a read of no larger size returned.
 """
 
 _CALLS: Final = ("add", "read", "remove", "contains")
@@ -43,7 +44,7 @@ _ADD, _READ, _REMOVE, _CONTAINS = range(4)
 
 _FINE, _AMBIGUOUS, _FOREIGN, _MIXED, _PHANTOM, _TWICE, _REPEATED, _APART, _LATE, _ABSENT = range(10)
 _REASONS: Final = {
-    _AMBIGUOUS: "an element that was seen may have been added more than once",
+    _AMBIGUOUS: "cannot tell which add an operation saw: the element may have been added twice",
     _FOREIGN: "the history has an operation or an answer that a set does not support",
     _MIXED: "this algorithm cannot handle removals together with reads of the whole set",
 }
@@ -51,9 +52,9 @@ _HINTS: Final = {
     _PHANTOM: "nobody added the element that was seen",
     _TWICE: "an element that was added once was removed twice",
     _REPEATED: "the answer has an element twice, or is not a set",
-    _APART: "neither of the two sets contains the other",
+    _APART: "two reads returned sets of which neither contains the other",
     _LATE: "the second operation ended before the first began, but the answers imply the opposite",
-    _ABSENT: "an element was not found, but was there during the whole call",
+    _ABSENT: "a call did not find an element that was in the set throughout the call",
 }
 
 
@@ -82,16 +83,16 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def places(rows: Rows) -> tuple[Int64s, Int64s]:
-    """Sort the distinct sets read from each key by size, and locate each op in that order.
+    """Number the sets that reads returned, from small to large, and match each op to one of them.
 
-    Return two arrays with one entry per op. The first, ``place``, has:
+    Each key is treated separately. Return two arrays with one entry per op, ``place`` and
+    ``fresh``. For example, if reads returned {a} and {a, b, c}, these sets get the numbers 0 and 1.
 
-    - for an answered read, the position of its set, from 0; but ``ODD`` if that set has a duplicate
-      or does not contain the next smaller set;
-    - for an addition that some read shows, the position of the first set with its element;
-    - for every other op, ``UNSEEN``.
-
-    The second, ``fresh``, says for each read how many of its elements the next smaller set lacks.
+    - For a read, ``place`` is the number of its set. It is ``ODD`` if the answer is malformed or
+      lacks an element of the previous set. ``fresh`` counts the elements that the previous set
+      lacks: 2 for {a, b, c}.
+    - For an add, ``place`` is the number of the first set with its element: 1 for "add b".
+    - If there is no such set, and for all other ops, ``place`` is ``UNSEEN``.
     """
     place, fresh = np.full((2, rows.row.size), UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -142,9 +143,9 @@ def _chain(answers: list[Value]) -> tuple[Int64s, list[list[Scalar]]]:
 
 
 def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
-    """Return the elements of a set that was read, as (type, element) pairs unless ``plain``.
+    """Return the elements of a set that was read; None if it is not a set or has a duplicate.
 
-    Return None if the answer is not a set, or names an element twice.
+    Unless ``plain`` is true, each element is paired with its type, to tell 1 from True.
     """
     if answer is not None and not isinstance(answer, tuple):
         return None
@@ -154,10 +155,11 @@ def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
 
 
 def decide_placed(rows: Rows, place: Int64s, fresh: Int64s) -> list[Answer[Clash]]:
-    """Decide for each key whether its set is linearizable, from a precomputed order of the reads.
+    """Decide for each key whether its set is linearizable, given the result of ``places``.
 
-    Both arrays come from ``places``. ``place`` has each op's position among the sets that were
-    read, sorted by size. ``fresh`` has the number of new elements in each read.
+    That function numbers the sets that reads returned, by size. ``place`` has the number of the set
+    that each read returned, or that first shows each add. ``fresh`` says how many elements each
+    read has that the previous set lacks.
     """
     kind, truth = rows.kinds(*_CALLS), _truths(rows)
     codes = np.zeros(rows.keys, dtype=np.int64)
@@ -194,10 +196,10 @@ def _answer(
 
 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
-    """Return a ``Clash`` for the conflicting rows in ``core``; ``code`` is the kind of violation.
+    """Return a ``Clash`` for the conflicting ops; ``core`` has their indices, ``code`` the reason.
 
-    The evidence also includes reads that show in what order elements were added, and all additions
-    of elements in these reads.
+    ``Clash.evidence`` also gets the reads that show in what order elements were added, and all
+    additions of elements in these reads.
     """
     low, high = rows.span(key)
     kind = rows.kinds(*_CALLS)
@@ -283,10 +285,10 @@ def _grown(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, truth, place, fresh,
     by_value, named, moment, step,
 ):  # fmt: skip
-    """Judge a set with reads of all elements and no removals; return ``_FINE`` or an error code.
+    """Judge a set that only grows and is read as a whole; return ``_FINE`` or an error code.
 
-    Fill ``moment`` with the earliest time at which each operation can take effect. ``step``
-    receives its rank among the operations at that time, or -1 if the linearization omits it.
+    The linearization goes into two arrays. ``moment`` gets the earliest time at which each op can
+    take effect. ``step`` orders the ops with equal times, and is -1 for an op that is left out.
     """
     level = np.empty(high - low, dtype=np.int64)
     code, sets = _sort_out(
@@ -334,16 +336,16 @@ def _sort_out(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, argument, truth, place, fresh,
     by_value, level, named, moment, step,
 ):  # fmt: skip
-    """Give each op on a growing set its rank in the order that the reads impose.
+    """Give each op on a set without removals a rank, in the order that the reads impose.
 
-    The ranks go into ``level``. Suppose that n distinct sets were read, numbered from 0 by size:
+    Suppose that reads returned n distinct sets, numbered from 0 by size. Return (code, n), where
+    the code is ``_FINE`` or an error code. Each op's rank is written to ``level``:
 
-    - Additions whose element first appears in set p get ``2 * p``, and reads of set p ``2 * p +
-      1``.
-    - Other additions that happened get ``2 * n``, and all remaining ops ``2 * n + 1``.
+    - 2p for an add whose element first appears in set p, and 2p + 1 for a read of set p.
+    - 2n for any other add that happened, and 2n + 1 for all remaining ops.
 
-    ``by_value`` receives, for each element, an op that added it, one that found it and one that
-    missed it. Return a pair: ``_FINE`` or an error code, and n.
+    Rows 0 to 2 of ``by_value`` are filled too: per element, its add, a lookup that found it, and a
+    lookup that missed it.
     """
     adder, found, missed = by_value[0], by_value[1], by_value[2]
     sets = 0
@@ -395,9 +397,9 @@ def _one_by_one(  # type: ignore[no-untyped-def]
 ):
     """Judge each element of a set separately; return ``_FINE`` or an error code.
 
-    No op may have read the whole set. The code is ``_AMBIGUOUS`` if any element may have been added
-    twice. Sorting the rows by the ``moment`` and ``step`` filled in here gives a linearization;
-    step -1 means "left out".
+    This requires a history without reads of the whole set. The code is ``_AMBIGUOUS`` if some
+    element may have been added twice. ``moment`` and ``step`` are outputs: sorting the ops by them
+    gives a linearization, and an op with step -1 is left out.
     """
     code = _sum_up(low, high, kind, outcome, completed, argument, truth, by_value, named, step)
     if code != _FINE:

@@ -1,4 +1,4 @@
-"""Decide whether a stack is linearizable, if its items can be told apart.
+"""Decide whether a stack is linearizable, provided that its items have distinct values.
 
 At any time one item must be at the bottom of the stack. Find an item that can be there while all
 others come and go, take it away, and look at the rest in the same way.
@@ -81,9 +81,9 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     into groups that can be judged separately.
 
     Within a group the stack is never empty, so one item is at the bottom throughout. An item
-    qualifies if its push can be the group's first operation and its pop the last. It then fits
-    around any arrangement of the other items. So remove any item that qualifies, and judge the rest
-    in the same way.
+    qualifies as the bottom one if its push can be the group's first operation and its pop the last.
+    It then fits around any arrangement of the other items. So remove any item that qualifies, and
+    judge the rest in the same way.
 
     Cost: O(n log n).
     """
@@ -119,12 +119,13 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
 def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
     """Find a legal order of pushes and pops, or a group of items that has no such order.
 
-    Return three arrays:
+    A *group* is the items of one period during which the stack cannot be empty. Return three
+    arrays:
 
     1. The steps in order: ``item + 1`` for a push, ``-1 - item`` for a pop.
-    2. On failure, a group of items in which no item can be the bottom one. Empty on success.
-    3. A time per step. For a push onto an empty stack, it is the latest possible time of the first
-       push in that item's group. All other steps have the placeholder ``START``.
+    2. On failure, a group in which no item can be the bottom one. Empty on success.
+    3. One time per step, used to fit in the pops that found nothing. A push onto an empty stack has
+       the time at which its group's period begins; other steps have the placeholder ``START``.
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -190,9 +191,10 @@ def _decide(  # type: ignore[no-untyped-def]
 
 @jit
 def _held(items, many):  # type: ignore[no-untyped-def]
-    """Return the items whose push ended before their pop began, sorted by the end of the push.
+    """Return the items that must stay on the stack for some time, sorted by the end of their push.
 
-    This includes items that were never popped. All others can be pushed and popped at one instant.
+    Such an item was never popped, or its pop began after its push had ended. An item whose push and
+    pop overlap needs no check: it can be pushed and popped at one instant.
     """
     order = ascending(items[PUT_BY, :many])
     mine = np.empty((6, many), dtype=np.int64)
@@ -206,11 +208,11 @@ def _held(items, many):  # type: ignore[no-untyped-def]
 
 @jit
 def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
-    """Order the pushes and pops by repeatedly removing an item that can be at the bottom.
+    """Order the pushes and pops: pick an item that can lie at the bottom, then order the rest.
 
-    Fill ``steps`` with the order and ``since`` with times, as described in ``_unstacked``. Return
-    (number of steps, low, high): on failure, no item left in ``low:high`` can be the bottom one; on
-    success both are 0. ``items`` comes from ``_held``; removing i sets ``items[PUT, i]`` to -1.
+    ``items`` comes from ``_held``; ``items[PUT, i]`` becomes -1 once item i is picked. ``steps``
+    and ``since`` receive results 1 and 3 of ``_unstacked``. Return (number of steps, 0, 0), or on
+    failure (number of steps, low, high): no unpicked item in ``low:high`` can lie at the bottom.
     """
     many = items.shape[1]
     covered = np.zeros(many + 1, dtype=np.int64)

@@ -7,7 +7,8 @@ append then acts like a compare-and-set from the old string to the new one, so t
 Example: "a" is written, then "b" and "c" are appended at the same time, and later reads answer
 "ab" and "ac". Both appends replaced "a", but only one of them can have done so.
 
-If a text can be composed in several ways, only stale reads are found; the rest is left to a search.
+If several sequences of writes and appends give the same string, only stale reads are found here;
+the rest is left to a search.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ _AMBIGUOUS: Final = Undecided(reason="several sequences of writes and appends fi
 _FOREIGN: Final = Undecided(reason="a call is not a read, write or append of a string")
 _NOBODY: Final = "no sequence of the writes and appends produces the text that was read"
 _APART: Final = "a string was appended only once, but reads show it after two different prefixes"
-_STALE: Final = "the read misses an update that had ended before it began and was not overwritten"
+_STALE: Final = "the read misses an earlier, completed update that nothing had overwritten"
 
 _TWICE: Final = -1
 """Stands in for the index of the op that wrote or appended a string, if that is ambiguous.
@@ -41,10 +42,10 @@ This applies to the empty string, and to a string that was written or appended t
 
 
 class _Made(NamedTuple):
-    """The last step in making a string that some read returned, in full or as a prefix.
+    """The write or append that produced a string; a read returned that string or an extension.
 
-    ``row`` is the index of the op that made the string. If that op is an append, ``before`` is the
-    value that it extended; for a write, ``before`` is None. ``reader`` is the index of the read.
+    ``row`` is the index of the write or append, and ``reader`` the index of the read. ``before`` is
+    the string that the append extended, or None for a write.
     """
 
     row: int
@@ -66,8 +67,8 @@ class _Calls(NamedTuple):
 def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
     """Decide whether the operations on the text of each key are linearizable.
 
-    The algorithm covers keys on which each text that was read can be composed in one way only from
-    what was written and appended.
+    The algorithm requires that only one sequence of writes and appends can produce each read's
+    answer.
 
     Correctness: If a read shows an appended piece, the prefix before that piece is the value that
     the append extended. So the append acts like a compare-and-set from that prefix, and
@@ -106,7 +107,7 @@ def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[Clash]]:
 
 
 class _Key:
-    """The operations on one key, and the writes and appends behind each string that was read."""
+    """The operations on one key, and the writes and appends that produced each read's answer."""
 
     def __init__(self, rows: Rows, calls: _Calls, key: int, initial: str) -> None:
         self._initial = initial
@@ -125,7 +126,7 @@ class _Key:
         self._possible: dict[str, bool] = {}
 
     def problem(self) -> Answer[Clash] | None:
-        """Try to split every string that was read into a write and appends; None on success.
+        """Explain each read's answer as one write followed by appends; return None on success.
 
         Otherwise return the key's verdict: a ``Clash``, or ``Undecided``.
         """
@@ -174,12 +175,12 @@ class _Key:
         return _AMBIGUOUS if text == self._initial and is_written else None
 
     def _ends(self, text: str) -> list[str]:
-        """Return the arguments of appends that are suffixes of ``text``."""
+        """Return the suffixes of ``text`` that some op appended."""
         ends = (text[-size:] for size in self._lengths if size <= len(text))
         return [end for end in ends if end in self._makers[_APPEND]]
 
     def _is_possible(self, text: str) -> bool:
-        """Return whether ``text`` is the initial or a written value, plus any appended pieces."""
+        """Return whether zero or more appends turn the initial or a written value into ``text``."""
         possible, pending = self._possible, [text]
         while text not in possible:
             top = pending[-1]
@@ -222,7 +223,10 @@ class _Key:
         return None
 
     def _behind(self, text: str) -> set[int]:
-        """Return the indices of the ops that are known to have built ``text``, piece by piece."""
+        """Return the indices of the write and appends whose values concatenate to ``text``.
+
+        Only those that ``_explain`` has identified so far are included.
+        """
         rows = set()
         while text in self._made:
             made = self._made[text]
@@ -233,7 +237,7 @@ class _Key:
         return rows
 
     def shown(self, clash: Clash) -> Clash:
-        """Return ``clash`` with more evidence: for each append, a read that shows its prefix."""
+        """Return ``clash`` plus the reads that show which string each of its appends extended."""
         evidence = set(clash.evidence)
         for row in clash.evidence:
             if row in self._place:
@@ -242,7 +246,7 @@ class _Key:
         return clash_of(evidence, clash.core, clash.hint)
 
     def of_register(self) -> Iterator[tuple[int, str, Value, Value, Value]]:
-        """Yield each op as a register call: row, function, argument, expected value, result."""
+        """Yield each op as a register op: (index, function, argument, cas's old value, result)."""
         for row in self._rows:
             text = self._text.get(row)
             if self._kind[row] == _READ:

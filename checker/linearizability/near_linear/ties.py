@@ -37,8 +37,9 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
 
     Only the ops on ``keys`` are returned. Events at the same time are ranked in this order:
     invocations, then completions, then the invocations of processes whose previous operation ended
-    at that time, and so on. An operation that preceded another still does. As a side effect, if an
-    op ends just as another process's op begins, the two may become ordered as well.
+    at that time. If such an op takes no time, its completion follows, and the pattern repeats. An
+    operation that preceded another still does. As a side effect, if an op ends just as another
+    process's op begins, the two may become ordered as well.
     """
     pieces = [np.arange(*rows.span(key)) for key in keys]
     sizes = [piece.size for piece in pieces]
@@ -65,11 +66,12 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
 
 @jit
 def _levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
-    """Fill ``level`` with the rank of each invocation among the events at the same time.
+    """Fill ``level`` with a tie-breaker that orders each invocation among simultaneous events.
 
-    Invocations get even ranks; odd ones are left for completions. The rank is 0 unless the op began
-    at the very moment at which its process's previous op ended. Return for each key whether it has
-    such an op.
+    It is normally 0, and a completion counts as 1. If an op began at the very moment at which its
+    process's previous op ended, it gets 2, so that it sorts after that completion. If the previous
+    op took no time, the count goes on: 4, 6, and so on. Return for each key whether any op got more
+    than 0.
     """
     touched = np.zeros(starts.size - 1, dtype=np.bool_)
     latest = np.full(processes, -1, dtype=np.int64)

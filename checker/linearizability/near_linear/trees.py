@@ -1,11 +1,11 @@
 """Keep numbers in segment trees, for kernels that change them and ask for extremes in O(log n).
 
 One kind of tree finds the greatest number of a range. The other kind adds to all numbers of a
-range in one step, and finds the first number that is zero. A tree over n numbers is an array of 2 s
-entries, where s is the least power of two with s >= n. Number ``i`` is entry s + i, and entry k
-is the parent of entries 2 k and 2 k + 1.
+range in one step, and finds the first number that is zero. A tree is an array of ``2 * s`` entries,
+where s is the count of numbers rounded up to a power of two. Number ``i`` is entry ``s + i``, and
+entry k is the parent of entries ``2 * k`` and ``2 * k + 1``.
 
-Example: the tree of greatest numbers over 3, 1, 4 is [unused, 4, 3, 4, 3, 1, 4, START].
+Example: the tree of greatest numbers over 3, 1, 4 is [unused, 4, 3, 4, 3, 1, 4, padding].
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ NOWHERE: Final = 2**40
 
 @inner_jit
 def tree_of(numbers):  # type: ignore[no-untyped-def]
-    """Return a segment tree for range maxima, padded with the smallest int64 (``START``)."""
+    """Return a segment tree for range maxima; unused leaves hold the smallest int64, ``START``."""
     size = 1
     while size < numbers.size:
         size *= 2
@@ -36,7 +36,7 @@ def tree_of(numbers):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def put(tree, at, number):  # type: ignore[no-untyped-def]
-    """Replace one number in a tree made by ``tree_of``."""
+    """Set leaf number ``at`` to ``number``, in a tree made by ``tree_of``."""
     at += tree.size // 2
     tree[at] = number
     at //= 2
@@ -69,9 +69,10 @@ def greatest(tree, low, high):  # type: ignore[no-untyped-def]
 
 @inner_jit
 def tree_of_sums(numbers):  # type: ignore[no-untyped-def]
-    """Return a segment tree for range minima, and an array for its lazy range additions.
+    """Build a segment tree over ``numbers`` for the functions ``add`` and ``first_zero``.
 
-    An addition to a range is recorded only at the highest nodes that lie wholly within the range.
+    Return two arrays. In the first, each node holds the minimum of its range. The second holds the
+    amounts that were added to a node's whole range, but not passed down to its children.
     """
     size = 1
     while size < numbers.size:

@@ -1,4 +1,4 @@
-"""Prune the search by the rest of the history, for models whose state is one value.
+"""Use later answers to prune the search, for models whose state is one value.
 
 Two facts spare the search most of its work where values are unique:
 
@@ -25,7 +25,7 @@ from hearsay.histories.op import Op, answer_of
 class _Demand:
     """The operations that saw a given value, and whose completion the search has not reached yet.
 
-    ``to_come`` counts those not invoked yet; ``open`` is a bitmask of those in flight.
+    ``open`` is a bitmask of those whose invocation it has reached; ``to_come`` counts the rest.
     """
 
     to_come: int = 0
@@ -36,7 +36,7 @@ class LookAhead:
     """Tracks which values later answers depend on, so that the search can skip dead ends."""
 
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
-        """Prepare for a search of ``ops``, which must be all operations that it will see."""
+        """Prepare for a search; ``ops`` must include every operation that the search will meet."""
         installers = Counter(model.installs(op.call, answer_of(op)) for op in ops)
         installers[model.initial] += 1
         self._model = model
@@ -50,7 +50,7 @@ class LookAhead:
         """A bitmask of the writes in flight whose value no operation reads or expects."""
 
     def invoked(self, op: Op, bit: int) -> None:
-        """Note that an answered op was invoked; ``bit`` stands for it in bitmasks from now on."""
+        """Note the invocation of an op that will be answered; ``bit`` now stands for that op."""
         demand = self._demands.get(self._found(op))
         if demand is not None:
             demand.to_come -= 1
@@ -59,7 +59,7 @@ class LookAhead:
             self.hidden |= bit
 
     def returned(self, op: Op, bit: int) -> None:
-        """Note that the op completed, so that ``bit`` no longer stands for it in bitmasks."""
+        """Note that ``op`` completed, which frees the ``bit`` that stood for it."""
         demand = self._demands.get(self._found(op))
         if demand is not None:
             demand.open &= ~bit

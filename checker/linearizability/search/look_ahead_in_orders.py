@@ -1,4 +1,4 @@
-"""Prune the search of lists and queues by the order that later answers reveal.
+"""Prune the search for a list's or queue's linearization, using the order in later answers.
 
 After n concurrent appends or enqueues, a list or queue can be in n! states, one per permutation,
 and these states never merge again. But a later answer reveals the order, and a state that
@@ -23,7 +23,7 @@ _ALWAYS: Final = Nanos(-(2**63))
 
 
 def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
-    """Return a variant of the model that also refuses steps that contradict answers in ``ops``.
+    """Return a variant of the model that also refuses a step if a later answer rules it out.
 
     This changes no verdict, provided that ``ops`` are all operations of the object.  A model
     that is neither a list nor a queue is returned as it is.
@@ -82,7 +82,7 @@ class _LookAheadQueue(Queue):
             elif isinstance(op.call, Dequeue) and not isinstance(op.outcome, Failed):
                 unseen.append(op.invoked)
         self._out_from: dict[Hashable, Nanos] = {}
-        """The earliest time at which each element can have been dequeued."""
+        """Maps each element to a time before which it was certainly not dequeued."""
         self._out_by: dict[Hashable, Nanos] = {}
         """The time by which each element had been dequeued, if an answered dequeue returned it."""
         for name, times in put.items():

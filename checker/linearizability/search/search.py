@@ -2,8 +2,8 @@
 
 The algorithm is just-in-time linearization (Lowe 2017).  It goes through the events of the
 history in time order and keeps the set of all *configurations* that explain the events so far.
-An operation is linearized as late as possible: only when it returns must every configuration
-have linearized it, and only then are others linearized before it.  An operation is *open* from its
+An operation is linearized as late as possible: when it returns, each configuration that still lacks
+it is extended to include it, possibly after other operations.  An operation is *open* from its
 invocation to its return.  An *observer*, such as a read, changes no state; a *mutator* may.  These
 rules keep the set small:
 
@@ -15,8 +15,8 @@ rules keep the set small:
    change no state, and everything before them is already linearized.
 3. Indeterminate operations with equal calls are interchangeable, so they are counted.  One that
    would not change the state is not used.
-4. Let A and B have the same state and the same mutators linearized. B is dropped if it owes every
-   observer that A owes, and has used at least as many operations of each kind.
+4. Let A and B have the same state and the same mutators linearized. B is dropped if A has
+   linearized every observer that B has, and has used no more indeterminate operations of any kind.
 5. For a ``ValueModel``, ``look_ahead`` drops configurations that contradict later answers.
 """
 
@@ -46,7 +46,7 @@ class DeadEnd:
     """A state that was possible when the search got stuck, and why the next op does not fit it.
 
     ``state`` describes the state, and ``reason`` says why ``Stuck.op`` cannot follow. ``order`` has
-    the op indices of a linearization that leads there, if the search was traced.
+    the op indices of a linearization that leads there, if the search recorded it.
     """
 
     state: str
@@ -72,7 +72,7 @@ class Counted:
     bringers: tuple[Op, ...]
 
     def ops(self) -> tuple[Op, ...]:
-        """Return the ops in ``others``, ``seers`` and ``bringers``, ascending by index."""
+        """Return all ops that this proof mentions, each once, sorted by index."""
         named = {op.index: op for op in (*self.others, *self.seers, *self.bringers) if op}
         return tuple(named[index] for index in sorted(named))
 
@@ -80,21 +80,21 @@ class Counted:
 class Stretch(Protocol):
     """A time interval whose operations have no linearization, whatever the initial value.
 
-    An operation in flight at the start of the interval may take effect before or during it.
+    An operation in flight at the start of the interval may have taken effect before the start.
     """
 
     @property
     def ops(self) -> Sequence[Op]:
-        """Return the ops by index; any that may lie outside the interval is made indeterminate."""
+        """Return the ops, sorted by index; one that may take effect outside is indeterminate."""
         ...
 
     @property
     def left_open(self) -> bool:
-        """Return whether the method ``stuck`` ever gave up for lack of time or memory."""
+        """Return whether any check of a subset of the ops ran out of time or memory."""
         ...
 
     def stuck(self, positions: Sequence[int], budget: Budget) -> Stuck | None:
-        """Check ``ops`` at these ascending positions; return a violation if one can be proven."""
+        """Try to prove that ``self.ops`` at these sorted positions are not linearizable."""
         ...
 
 
@@ -106,8 +106,8 @@ class Stuck(NotLinearizable):
         op: The operation at which the search stopped. If the search used later answers to prune,
             the impossible answer may be a later one.
         explained: Number of operations that had completed before ``op``.
-        dead_ends: One for each state that was possible at that moment.
-        counted: The proof by counting, if the violation was found that way.
+        dead_ends: States that were possible at that moment, and why ``op`` fits none of them.
+        counted: A proof that a value appeared more often than it was written, if one was found.
         nearby: A time interval that is impossible by itself, if the violation was found that way.
         all_ends: True if ``dead_ends`` covers all states that were possible.
     """
@@ -121,10 +121,10 @@ class Stuck(NotLinearizable):
 
 
 _LANE: Final = 24
-"""The bits per counter in ``_Entry.used``; the top bit stops borrows when ``_covers`` subtracts."""
+"""The width in bits of each counter of used indeterminate ops that ``_Entry.used`` packs."""
 
 _COMPARED_AT_ONCE: Final = 32
-"""The number of comparisons that are charged to the budget as one configuration."""
+"""Comparing this many pairs of configurations costs as much budget as making one new one."""
 
 _LOOKS_AT_CLOCK_EVERY: Final = 256
 
@@ -227,8 +227,8 @@ class OpenSearch(Generic[State]):
 class _Kind:
     """Indeterminate operations with equal calls, which are interchangeable.
 
-    An op that began just as its process's previous op ended gets a ``_Kind`` to itself. ``after``
-    is then the earlier op's bit in the search's bitmasks, and otherwise 0.
+    An op that began just as its process's previous op ended must wait for that op, so it gets a
+    ``_Kind`` to itself. ``after`` is the bit that stands for the op to wait for, or 0 if none.
     """
 
     number: int
@@ -238,7 +238,7 @@ class _Kind:
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The part of a configuration that says which reads still wait and which ops are spent.
+    """The part of a configuration that tracks read-only ops and indeterminate ops.
 
     ``owed`` is a bitmask of the read-only ops in flight that are not linearized yet. ``used`` packs
     one counter per group of equal indeterminate ops (``_Kind``): how many have taken effect.
@@ -251,7 +251,7 @@ class _Entry:
 
 _Where = TypeVar("_Where", bound=Hashable)
 _Frontier: TypeAlias = dict[tuple[_Where, int], list[_Entry]]
-"""A set of configurations: maps (state, bitmask of linearized mutators) to the other parts."""
+"""A set of configurations, grouped by (state, bitmask of linearized state-changing ops)."""
 
 
 @dataclass(slots=True)
@@ -288,17 +288,17 @@ class _Search(Generic[State]):
         self._budget = budget
         self._traced = traced
         self._explored = 0
-        """The work so far: 1 per configuration, and 1 per ``_COMPARED_AT_ONCE`` comparisons."""
+        """The budget spent so far, in configurations; comparing them is charged as well."""
         self._look_at_clock = _LOOKS_AT_CLOCK_EVERY
         self._frontier: _Frontier[State] = {(model.initial, 0): [_Entry(0, 0, None)]}
         self._open: dict[int, Op] = {}
-        """The ops in flight that will complete ok, by the bit that stands for each in bitmasks."""
+        """Maps each bit in use to the op in flight that it stands for; all will complete ok."""
         self._mutators: dict[int, Op] = {}
         self._observers: int = 0
         self._tied = tied
-        """True if some process may call at the very instant at which its previous op completes."""
+        """True if some op may begin at the very instant at which its process's last op ends."""
         self._after: dict[int, int] = {}
-        """Maps B to A (as bits of a bitmask) if one process began op B just as its op A ended."""
+        """Maps an op's bit to that of its process's previous op, if no time lies between them."""
         self._bits: dict[int, int] = {}
         """Maps the index of each op in flight to the bit that stands for it in bitmasks."""
         self._kinds: dict[Hashable, _Kind] = {}
@@ -318,7 +318,7 @@ class _Search(Generic[State]):
         return Linearizable(lambda: _as_array(_order(trail)), self._explored)
 
     def complete(self, op: Op, returned: int) -> Stuck | Undecided | None:
-        """Do the work of ``OpenSearch.complete``; ``returned`` counts the earlier completions."""
+        """Do the work of ``OpenSearch.complete``; ``returned`` ops have completed before."""
         self._explored, self._look_at_clock = 0, _LOOKS_AT_CLOCK_EVERY
         return self._complete(op, returned)
 
@@ -374,7 +374,7 @@ class _Search(Generic[State]):
     def _return(self, op: Op) -> _Frontier[State]:
         """Extend each current configuration in all ways until it includes the completing ``op``.
 
-        The results become current. Return those passed on the way, to explain a possible failure.
+        Return the configurations that still lacked ``op``; they serve to explain a failure.
         """
         bit = self._bits[op.index]
         wave: _Wave[State] = _Wave(bit)
@@ -401,7 +401,10 @@ class _Search(Generic[State]):
                     kind.after = 0
 
     def _arrive(self, wave: _Wave[State], state: State, done: int, entry: _Entry) -> None:
-        """Keep a configuration as a result if it includes the completing op, else queue it."""
+        """Add a configuration to ``wave``, the working data for one op's completion.
+
+        It goes to ``wave.goal`` if it has linearized that op; otherwise it is queued for extension.
+        """
         if self._linearized(done, entry) & wave.bit:
             self._keep_least(wave.goal, state, done & ~wave.bit, entry)
         elif self._keep_least(wave.passed, state, done, entry):
@@ -410,7 +413,7 @@ class _Search(Generic[State]):
     def _keep_least(
         self, frontier: _Frontier[State], state: State, done: int, entry: _Entry
     ) -> bool:
-        """Add a configuration unless an existing one is as good; return whether it was added."""
+        """Add a configuration unless another makes it redundant; return whether it was added."""
         entries = frontier.setdefault((state, done), [])
         self._explored += len(entries) // _COMPARED_AT_ONCE
         if any(self._covers(other, entry) for other in entries):
@@ -427,10 +430,14 @@ class _Search(Generic[State]):
         return True
 
     def _covers(self, better: _Entry, worse: _Entry) -> bool:
-        """Return whether ``better`` has no waiting read or spent op that ``worse`` lacks."""
+        """Return whether the configuration ``better`` makes ``worse`` redundant.
+
+        It does if it has linearized every read that ``worse`` has, and has used no more
+        indeterminate ops of any kind. The caller ensures that they are otherwise equal.
+        """
         if better.owed & ~worse.owed:
             return False
-        # One subtraction compares all lanes: a guard bit survives where its lane needed no borrow.
+        # One subtraction compares all counters: each one's spare top bit survives unless borrowed.
         guards = self._guards
         return not better.used or ((worse.used | guards) - better.used) & guards == guards
 
@@ -473,7 +480,7 @@ class _Search(Generic[State]):
         return self._look_ahead is not None and self._look_ahead.is_dead(left, linearized)
 
     def _hidden_before(self, op: Op, done: int, linearized: int) -> int:
-        """Return a bitmask of the writes in flight that nobody reads and ``op`` can overwrite."""
+        """Return a bitmask of unread writes to linearize right before ``op`` overwrites them."""
         if self._look_ahead is None or not self._look_ahead.is_blind(op):
             return 0
         hidden = self._look_ahead.hidden & ~done & ~self._bits[op.index]
@@ -482,7 +489,7 @@ class _Search(Generic[State]):
         return sum(bit for bit in _bits_of(hidden) if self._is_ready(bit, linearized))
 
     def _settle(self, state: State, done: int, entry: _Entry, owed: int) -> _Entry:
-        """Linearize the reads in the bitmask ``owed`` that fit ``state``; return the new entry."""
+        """Linearize the waiting reads (bitmask ``owed``) that fit; return ``entry`` updated."""
         progress = True
         while owed and progress:
             progress = False
@@ -516,7 +523,7 @@ class _Search(Generic[State]):
     def _dead_ends(
         self, op: Op, before: _Frontier[State], passed: _Frontier[State]
     ) -> tuple[DeadEnd, ...]:
-        assert isinstance(op.outcome, Ok), "the search cannot get stuck at an op without an answer"
+        assert isinstance(op.outcome, Ok), "the search got stuck at an op that was never answered"
         ends: dict[State, DeadEnd] = {}
         for frontier in (before, passed):
             for (state, _), entries in frontier.items():
@@ -547,7 +554,7 @@ def _events(ops: Sequence[Op]) -> Iterable[tuple[bool, Op]]:
 
 
 def _tied_predecessors(ops: Sequence[Op]) -> dict[int, int]:
-    """Find the ops that began just as their process's previous op ended; map each to that op."""
+    """Map each op to its process's previous op (by index), if no time passed between the two."""
     latest: dict[ProcessId, tuple[int, Nanos]] = {}
     tied: dict[int, int] = {}
     for op in ops:

@@ -31,7 +31,7 @@ _SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, 
 """The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
 
 Judge = Callable[["RegisterWrites", Op], str | None]
-"""A callback that returns why a read is wrong, ``None`` if it is right, or ``UNJUDGED``."""
+"""A callback that says why a read is wrong; it returns None if right, ``UNJUDGED`` if exempt."""
 
 
 class RegisterWrites:
@@ -59,7 +59,7 @@ class RegisterWrites:
         return self._model.installs(op.call, answer_of(op))
 
     def sources(self, op: Op) -> list[Op]:
-        """Return the writes that ``op`` may have seen: same value, and begun before it ended."""
+        """Return the writes of the value that ``op`` saw, if they began before ``op`` ended."""
         writes = self._by_value.get(self.seen(op), [])
         begun = bisect_right(writes, op.completed, key=lambda write: write.invoked)
         return [write for write in writes[:begun] if write is not op]
@@ -102,8 +102,8 @@ UNJUDGED: Final = ""
 def regular(writes: RegisterWrites, op: Op) -> str | None:
     """Return why a read breaks the rule of a regular register, or None.
 
-    The read must see a write that is not overwritten when the read begins, or a concurrent write
-    (Lamport 1986, here for many writers).
+    The read must see a write that is not yet overwritten when the read begins, or a concurrent
+    write (Lamport 1986, here for many writers).
     """
     until = writes.fresh_until(op)
     if until is None:
@@ -121,9 +121,9 @@ def safe(writes: RegisterWrites, op: Op) -> str | None:
 
 
 def fresher_than(bound: Nanos) -> Judge:
-    """Return a judge that forbids values overwritten more than ``bound`` before the read began.
+    """Return a ``Judge`` that rejects a read whose *staleness* exceeds ``bound``.
 
-    That delay is the *staleness* of the read (Golab, Li & Shah 2011).
+    Staleness is how long before the read its value was overwritten (Golab, Li & Shah 2011).
     """
 
     def judge(writes: RegisterWrites, op: Op) -> str | None:
@@ -133,7 +133,7 @@ def fresher_than(bound: Nanos) -> Judge:
         late = op.invoked - until
         if late <= bound:
             return None
-        return f"that value had been overwritten {describe_duration(late)} earlier"
+        return f"that value had been overwritten {describe_duration(late)} before the read began"
 
     return judge
 

@@ -1,9 +1,9 @@
 """Check sequential consistency (Lamport 1979).
 
 A history is sequentially consistent if one order of all its operations explains all answers and
-keeps the order of every process.  This is not local: keys cannot be judged one by one.  Deciding
-it is NP-complete even when it is known which write every read saw (Gibbons & Korach 1997), so
-this is a search with a budget, for histories of some hundreds of operations.
+keeps the order of every process.  Unlike with linearizability, keys cannot be judged one by one.
+Deciding it is NP-complete even when it is known which write every read saw (Gibbons & Korach 1997),
+so this is a search with a budget, for histories of some hundreds of operations.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from hearsay.histories.op import Op, answer_of
 _LOOKS_AT_CLOCK_EVERY = 256
 _STATES_MAX: Final = 5_000
 _WORK_MAX: Final = 200_000
-"""The most operations and configurations to examine while shrinking evidence: a few seconds."""
+"""The most ops and configurations to examine while shrinking evidence; they take a few seconds."""
 
 
 def check_sequential(history: History, model: Model[State], budget: Budget) -> Verdict:
@@ -142,7 +142,7 @@ class _Search(Generic[State]):
         return at
 
     def blocked(self) -> list[Op]:
-        """Return the next op of each unfinished process in the farthest configuration reached."""
+        """Return each unfinished process's next op, after the longest order that was found."""
         assert self.farthest is not None, "run() must be called first"
         return [
             program[done]
@@ -212,20 +212,20 @@ def _anomaly(search: _Search[Any], evidence: Reduced) -> Anomaly:
     clock = clock_for(evidence.ops)
     done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
-    some = f"at most {done:,} can be ordered, and then" if done else "in the initial state,"
+    some = f"after at most {done:,} of them," if done else "from the very start,"
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",
         evidence=tuple(op.index for op in evidence.ops),
         explanation=(
             f"no order of the {count:,} operations shown explains all answers and keeps the order "
-            f"of every process: {some} no process has a next operation that fits"
+            f"of every process: {some} no process can take its next step"
         ),
         details=(
             *([] if evidence.is_minimal else [NOT_MINIMAL]),
             *(
                 f"{describe_op(op, clock)} is next in its process,"
-                f" but the state is {search.state_of(op)}"
+                f" but is impossible in the state {search.state_of(op)}"
                 for op in search.blocked()
             ),
         ),

@@ -52,10 +52,10 @@ EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
 
 _SEARCHES: Final = 50
-"""The estimated number of passes over the graph; it decides whether to use compiled kernels."""
+"""Roughly how many passes over the graph the search makes; ``engine`` needs such an estimate."""
 
 _WORK_MAX: Final = 30
-"""The work limit, in passes over the edges, for finding more examples or shorter ones."""
+"""The work limit, in passes over the edges, for finding further or shorter cycles of a class."""
 
 _WORK_UNLIMITED: Final = 1 << 55
 
@@ -70,7 +70,7 @@ class Cycle:
 
 @dataclass(frozen=True, slots=True)
 class Cycles:
-    """The cycles that were found, and the names of the classes whose search was given up."""
+    """The cycles that were found, and the names of the anomalies whose search was given up."""
 
     found: tuple[Cycle, ...]
     undecided: tuple[str, ...]
@@ -87,10 +87,10 @@ def find_cycles(
 ) -> Cycles:
     """Find at least one cycle of every class that the graph has, short ones first.
 
-    Two kinds of search are skipped because they would add nothing. If a class has a cycle without
-    process or realtime edges, its "-process" and "-realtime" variants are skipped. Classes that
-    Adya did not define are skipped if all models that they rule out are ruled out already.
-    Fractured reads are always searched for.
+    A *class* is the set of cycles that show one anomaly, such as G1c. Searches that would add
+    nothing are skipped. Once a class has a cycle without process or realtime edges, its "-process"
+    and "-realtime" variants are skipped. An anomaly beyond Adya's is searched for only if it would
+    rule out a further consistency model. Fractured reads are always searched for.
 
     Args:
         graph: The dependencies, with process and realtime edges.
@@ -134,11 +134,15 @@ class _Region:
         self.run = engine(_SEARCHES * (self.nodes + len(self.src)))
 
     def of_kinds(self, kinds: Sequence[int]) -> NDArray[np.intp]:
-        """Return the edges of these kinds, and all edges out of auxiliary nodes."""
+        """Return the indices of the edges that make up the dependencies of these kinds.
+
+        A dependency may be a path through helper nodes (see ``Graph``), so all edges that leave
+        such nodes are included.
+        """
         return np.flatnonzero(is_of_kinds(self.kind, [*kinds, ON]))
 
     def within_components(self, edges: NDArray[np.intp], kind: int) -> Int64s:
-        """Return the edges of ``kind`` that lie on cycles made of ``edges``."""
+        """Keep only the given edges; return those of the given kind that still lie on a cycle."""
         _, component = components(self.nodes, self.src[edges], self.dst[edges])
         inside = edges[component[self.src[edges]] == component[self.dst[edges]]]
         chosen: Int64s = inside[self.kind[inside] == kind].astype(np.int64)
@@ -157,13 +161,14 @@ class _Region:
         return chosen
 
     def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
-        """Return the rw edges on cycles in which only certain edges come right before an rw edge.
+        """Return the rw edges that lie on a cycle in which each rw edge follows an allowed edge.
 
-        ``after_write`` lists the kinds of edges that may do so. The cycles consist of ww, wr and rw
-        edges, and of the kinds in ``extras`` (process, realtime).
+        ``after_write`` lists the allowed kinds of edges. For example, allowing all but rw finds the
+        cycles without two rw edges in a row. Cycles consist of ww, wr and rw edges, and of the
+        kinds in ``extras`` (process, realtime).
 
-        The test runs on a graph with two copies of each node. Edges of a kind in ``after_write``
-        enter the first copy, all others enter the second, and rw edges leave only from the first.
+        The test runs on a graph with two copies of each node. Allowed edges enter the first copy,
+        all others enter the second, and rw edges leave only from the first.
         """
         edges = self.of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]
@@ -183,7 +188,7 @@ class _Region:
 
 
 class _Hunt:
-    """Searches the cyclic part of a dependency graph for each class of cycles, and keeps them."""
+    """Collects example cycles of each anomaly from the cyclic part of a dependency graph."""
 
     def __init__(
         self, region: _Region, known: Iterable[str], wanted: Iterable[str], deadline: Deadline
@@ -228,15 +233,15 @@ class _Hunt:
             self._search(G_UPDATE, "", first, proven=False, banned=region.reads_only)
 
     def _tells_more(self, kind: CycleClass) -> bool:
-        """Return whether a cycle of class ``kind`` would rule out a model not yet ruled out."""
+        """Return whether finding this anomaly would rule out any further consistency model."""
         so_far = ruled_out_by([*self._known, *(cycle.name for cycle in self.found)])
         return not frozenset(RULES_OUT[kind.name]) <= frozenset(so_far)
 
     def _candidates(self, kind: CycleClass, extras: Sequence[int]) -> Int64s:
-        """Return the edges from which to search for cycles of class ``kind``.
+        """Return the edges from which to search for the anomaly ``kind``.
 
-        Each returned edge is already known to lie on a cycle of this class or of a more severe one.
-        ``extras`` lists the further kinds of edges (process, realtime) that a cycle may use.
+        Each returned edge is already known to lie on a cycle that shows this anomaly or a worse
+        one. Cycles may also use the kinds of edges in ``extras`` (process, realtime).
         """
         region = self._region
         depends = (WW, WW_INFERRED, WR, *extras)
@@ -264,9 +269,10 @@ class _Hunt:
         proven: bool,
         banned: UInt8s | None = None,
     ) -> None:
-        """Add short cycles of class ``kind`` to ``found``.
+        """Search for short cycles that show the anomaly ``kind``, and add them to ``self.found``.
 
         Args:
+            suffix: "", or "-process" or "-realtime" if the cycles may use such edges.
             first: The edges with which a cycle may begin.
             proven: True if such a cycle is known to exist; the search then has no work limit until
                 it has found one.

@@ -1,4 +1,4 @@
-"""The loops over dependency graphs; the rules of ``checker.transactions.kernels`` apply.
+"""Kernels for dependency graphs; the rules of ``checker.transactions.kernels`` apply.
 
 They find strongly connected components, decide which edges close a cycle, and walk
 the shortest cycle that an automaton (``classes.CycleClass``) accepts.
@@ -152,11 +152,11 @@ def walk_home(
 ) -> tuple[int, int, int]:
     """Find a shortest cycle that begins with edge ``first`` and that an automaton accepts.
 
-    The search is breadth first over *places*: pairs of a node and a state of the automaton,
-    numbered ``node * states + state``. It begins in state 0. The rows of ``edges`` are source,
-    target, kind and key. Edges out of auxiliary nodes have length 0.
-    An edge of kind c takes the automaton from state s to ``table[s, c]``; -1 forbids the edge. If
-    ``table`` has a column ``SAME_KEY``, ww edges on the same key as ``first`` use that column.
+    The search is breadth first over *places*, ``node * states + state``, from state 0 to a state
+    marked in ``accepts``. It avoids ``banned`` nodes. Only transactions add to the length; other
+    nodes are marked in ``auxiliary``. The rows of ``edges`` are source, target, kind and key.
+    An edge of kind c takes the automaton from state s to ``table[s, c]``; -1 forbids the edge.
+    A ww edge on the key of ``first`` counts as kind ``SAME_KEY``, if ``table`` has that column.
     For each place p that is reached, ``way[0, p]`` is set to its distance and ``way[1, p]`` to the
     ``edge * states + state`` that led to it (-1 at the start). ``queues[2]`` lists these places.
     Return the place where the cycle ends (-1 if no cycle has ``length_max`` edges or fewer), the

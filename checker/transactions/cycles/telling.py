@@ -1,4 +1,4 @@
-"""Shorten and rotate cycles, so that they are easy to follow."""
+"""Shorten and rotate dependency cycles, so that a person can follow them easily."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _SHORTENED_MAX: Final = 100
 def told(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
     """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
 
-    Two cycles are alike if they have the same name and share a transaction.
+    A cycle is skipped if it shares a transaction with one already yielded for the same anomaly.
     """
     shown: dict[str, set[int]] = {}
     for cycle in cycles:
@@ -34,7 +34,8 @@ def as_told(cycle: Cycle, columns: TxnColumns) -> Cycle:
     """Return ``cycle``, shortened and rotated so that it is easy to explain.
 
     The result still violates every consistency model that the original does. It ends with an rw
-    edge (a missed write), if it has one. All rotations of a cycle are turned to the same start.
+    edge (a missed write), if it has one. Its first edge is chosen by a fixed rule, so equal cycles
+    print alike.
     """
     if cycle.name.endswith(("-process", "-realtime")):
         cycle = Cycle(cycle.name, _joined(cycle.steps))
@@ -62,7 +63,7 @@ def _joined(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 
 def _shorter(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
-    """Return ``cycle`` with several edges replaced by a shortcut, or None if there is none.
+    """Replace several edges of ``cycle`` by one shortcut; return None if no shortcut exists.
 
     A shortcut is a single process-order or real-time edge, and skips as many edges as possible. The
     result must still violate every consistency model that ``cycle`` does.

@@ -14,7 +14,7 @@ from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.txn_columns import OK, TxnColumns
 
 PAIRS_KEPT: Final = 64
-"""At most this many pairs of transactions with a lost update are remembered; all are counted."""
+"""The number of lost updates that are kept as examples; further ones are only counted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,7 +100,7 @@ class Edges:
         return self.src, self.dst, self.kind, self.key
 
     def reserve(self, more: int) -> None:
-        """Make room for ``more`` edges."""
+        """Enlarge the arrays, if necessary, so that this many additional edges fit."""
         missing = self.count + more - len(self.src)
         if missing > 0:
             self.src = np.append(self.src, np.empty(missing, dtype=np.int32))
@@ -156,7 +156,7 @@ def index_writes(columns: TxnColumns) -> WriteIndex:
 def surely_committed(columns: TxnColumns) -> UInt8s:
     """Return 1 for each transaction with outcome ok, and 0 for the others.
 
-    Kernels later also set the flag of indeterminate transactions whose writes were seen.
+    Kernels later change the 0 to 1 for indeterminate transactions whose writes were seen.
     """
     committed: UInt8s = (columns.outcome == OK).astype(np.uint8)
     return committed

@@ -111,7 +111,7 @@ def compare_lists(
 ) -> None:
     """Mark reads that are not a prefix of their key's longest read, and reads of bad elements.
 
-    An element is bad if nobody wrote it, or if its transaction failed.
+    An element is bad if nobody wrote it, or if its writer failed.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
@@ -166,8 +166,8 @@ def judge_lists(
     """Check each read of a list against what its own transaction did to the key.
 
     A read must end with the transaction's own earlier appends.  If the transaction has read the key
-    before, the new read must equal the previous one plus the appends made in between. A read that
-    follows no own append to the key is marked in ``external``.
+    before, the new read must equal the previous one plus the appends made in between. ``external``
+    marks the reads whose transaction had not yet appended to the key.
     """
     for t in range(len(offset) - 1):
         if outcome[t] != OK:
@@ -228,7 +228,8 @@ def order_own_appends(
 ) -> None:
     """Mark appends that appear in the list in another order than their transaction made them.
 
-    An append is marked if the transaction's previous append to the key is missing or comes later.
+    An append gets ``DISORDERED`` in ``problem`` if the list lacks the same transaction's previous
+    append to the key, or has it at a later position.
     """
     for t in range(len(offset) - 1):
         if committed[t] == 0:
@@ -327,12 +328,12 @@ def link_list_reads(
     source_slot: Array,
     source_txn: Array,
 ) -> tuple[int, int]:
-    """Add the wr and rw edges of all reads of lists, starting at index ``edges``.
+    """Add the wr and rw edges of all reads of lists; the arrays already hold ``edges`` edges.
 
-    The wr edge comes from the writer of the last element before the reader's own appends. A reader
-    that saw the whole known list precedes all appends that nobody saw; its key and transaction go
-    into ``source_slot`` and ``source_txn``, so that ``link_fans`` can add those rw edges later.
-    Return the total number of edges and the number of such readers.
+    A read depends (wr) on the writer of the last element that it saw, not counting its own
+    transaction's appends. A read that saw every known element precedes (rw) all appends that nobody
+    saw. Those rw edges are left to ``link_fans``: the reader's key and transaction go into
+    ``source_slot`` and ``source_txn``. Return the total number of edges and of such readers.
     """
     sources = 0
     for t in range(len(offset) - 1):

@@ -53,7 +53,7 @@ class _Inference:
         self._committed = surely_committed(columns)
 
     def order_versions(self) -> None:
-        """Order the versions of each key by its longest read."""
+        """Take the order of each key's appends from the longest list that was read from it."""
         columns, writes = self._columns, self._writes
         self._run.longest_reads(
             columns.offset,
@@ -150,11 +150,11 @@ class _Inference:
         )
 
     def _link(self, edges: Edges) -> Fans:
-        """Add the dependencies to ``edges``, except those that lead to appends that nobody saw.
+        """Add dependencies to ``edges``; return the remaining ones, which concern unseen appends.
 
-        Such an append comes after every transaction that read the longest list of its key, and
-        after the writer of that list's last element. These dependencies are many-to-many, so they
-        are returned in compact form for ``link_fans`` to add.
+        An append that no read saw comes after the longest list that was read from its key. So it
+        follows all readers of that list, and the writer of its last element. These dependencies are
+        many-to-many, so they are returned in compact form for ``link_fans`` to add.
         """
         columns, writes = self._columns, self._writes
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)
@@ -206,7 +206,7 @@ class _Inference:
         )
 
     def _unseen(self) -> Int32s:
-        """Return the appends (micro-operations) that certainly happened but were never seen."""
+        """Return the indices of the appends that certainly happened, but that no read saw."""
         columns, writes = self._columns, self._writes
         chosen = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))
         chosen = chosen[self._committed[writes.txn_of[chosen]] == 1]

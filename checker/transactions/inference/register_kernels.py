@@ -1,7 +1,7 @@
 """Kernels that infer dependencies between transactions that read and write registers.
 
 No value is written twice, so the value that a read returns identifies its write. The order of two
-writes is known only if the second transaction had read what the first one wrote. The conventions of
+writes is known only if one writer had read the value of the other. The conventions of
 ``checker.transactions.kernels`` apply.
 
 Example: transaction A writes 1; B reads 1 and writes 2; C reads 1. So A comes before B (wr, ww) and
@@ -38,7 +38,7 @@ def judge_registers(
     external: Array,
     problem: Array,
 ) -> None:
-    """Find the reads of registers that are wrong in any order of transactions.
+    """Find the reads of registers that no order of the transactions could explain.
 
     ``problem`` receives what is wrong with each read, as bits such as ``GARBAGE``. ``external``
     marks the reads of keys that the reader had not yet written. ``committed`` marks each writer
@@ -111,8 +111,8 @@ def link_register_reads(
     """Add wr edges, and record who read each version and which versions replaced it.
 
     A *slot* is a version's number, or ``versions + k`` for the initial state of key k. The
-    ``source_*`` arrays get (slot, reader) for each read that precedes the reader's own writes to
-    the key. The ``target_*`` arrays get (slot, new version) if a reader then overwrote what it
+    ``source_*`` arrays get (slot, reader) for each read of a key that the reader had not yet
+    written. The ``target_*`` arrays get (slot, new version) if a reader then overwrote what it
     read. Return the numbers of edges, of source pairs and of target pairs.
     """
     edges = 0

@@ -2,9 +2,8 @@
 
 Each value is written once, so the value that a read returns identifies its write. Two things are
 known about the order of a key's versions. The initial state comes first. And if a transaction reads
-version A and then writes version B, A comes before B; every level from read committed up forbids
-the opposite. ``KeyAssumptions`` add the order in which one process, or all processes, saw the
-versions.
+version A and then writes version B, A comes before B; every level from read committed up requires
+that. More is known if keys are assumed to be sequential or linearizable (``KeyAssumptions``).
 """
 
 from __future__ import annotations
@@ -41,10 +40,11 @@ _NO_KEYS: Final = np.empty(0, dtype=np.int32)
 
 @dataclass(frozen=True, slots=True)
 class _Successions:
-    """Pairs of states of a register: state ``slot[i]`` is known to come before ``version[i]``.
+    """Pairs of register values whose order is known: ``slot[i]`` came before ``version[i]``.
 
-    A written value is identified by its version number. The initial state of key ``k`` gets the
-    number of versions plus ``k``. A number of either sort is called a *slot*.
+    Both arrays hold version numbers. A key's initial state has none, so the numbering is extended:
+    with 10 versions, 12 is the initial state of key 2. The code calls these extended numbers
+    *slots*.
     """
 
     slot: Int32s
@@ -54,8 +54,8 @@ class _Successions:
 def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = None) -> Inferred:
     """Infer the dependencies between transactions, and find reads that no order could explain.
 
-    Cost: O(n log n) in the size of the history, times the concurrency if ``options`` assumes
-    anything about the keys.
+    Cost: O(n log n) in the size of the history, times the concurrency if keys are assumed to be
+    sequential or linearizable.
     """
     run = engine(steps_of(columns))
     writes = index_writes(columns)
@@ -107,8 +107,8 @@ def _link_reads(
     """Add wr edges to ``edges``; return who read each version, and which versions replaced it.
 
     The first result has pairs (version, transaction that read it) as two arrays. The second has
-    pairs (old, new) where one transaction read version old and then wrote version new. A key's
-    initial state counts as a version, numbered as in ``_Successions``.
+    pairs (old, new) of versions, where one transaction read the old one and then wrote the new one.
+    A key's initial state counts as a version, numbered as in ``_Successions``.
     """
     reads = int(np.count_nonzero(columns.f == READ))
     source_slot, source_txn, target_slot, target_version = (
@@ -144,7 +144,7 @@ def _ordered(
     replaced: _Successions,
     options: KeyAssumptions,
 ) -> Inferred:
-    """Return ``inferred`` with the ww and rw edges that follow from the version order."""
+    """Add to ``inferred`` the ww and rw edges that follow from the order of each key's writes."""
     columns, writes = inferred.columns, inferred.writes
     versions, keys = len(columns.values), len(columns.keys)
     assumed = _assumed(inferred, options)
@@ -195,7 +195,7 @@ def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
 
 
 def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
-    """Return a mask that is true where one transaction wrote both ``slots[i]`` and ``later[i]``."""
+    """Return for each i whether one transaction wrote the versions ``slots[i]``, ``later[i]``."""
     writer, txn_of = inferred.writes.writer, inferred.writes.txn_of
     versions = len(writer)
     earlier = np.append(writer, np.full(len(inferred.columns.keys), -1, dtype=np.int32))[slots]
@@ -205,10 +205,10 @@ def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
 
 
 def _without_predecessor(inferred: Inferred, later: Int32s) -> Int32s:
-    """Return the committed versions that are known to follow only their key's initial state.
+    """Return the committed versions that are not known to come after any other version.
 
-    ``later`` lists the versions that already have a known predecessor. Values that were written
-    more than once are left out.
+    These are the ones missing from ``later``, which has the second member of every known pair
+    (earlier, later). Values that were written more than once are left out.
     """
     columns, writes = inferred.columns, inferred.writes
     final = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))
@@ -244,7 +244,7 @@ def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
 
 
 def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
-    """Return the pairs (earlier, later) of versions whose order follows from ``options``."""
+    """Return version pairs (earlier, later) implied by assuming sequential/linearizable keys."""
     pairs: dict[tuple[int, int], None] = {}
     if options.sequential_keys or options.linearizable_keys:
         pairs.update(dict.fromkeys(_by_process(inferred)))
@@ -256,7 +256,7 @@ def _assumed(inferred: Inferred, options: KeyAssumptions) -> _Successions:
 
 @dataclass(frozen=True, slots=True)
 class _Touch:
-    """The first and the last version of one key that a transaction read or wrote.
+    """One transaction's use of one key: the first and the last version that it read or wrote.
 
     The key's initial state counts as a version, numbered as in ``_Successions``.
     """
@@ -349,10 +349,10 @@ def _interleaved(inferred: Inferred, slots: Int32s, later: Int32s) -> _Successio
 
 
 def _link_assumed(inferred: Inferred, edges: Edges, assumed: _Successions, cyclic: Int32s) -> None:
-    """Add a ww edge for each pair (earlier, later) of versions in ``assumed``.
+    """Add a ww edge for each pair (earlier, later) of versions whose order is only assumed.
 
-    The edge leads from the earlier version's writer to the later one's. Keys in ``cyclic`` are
-    skipped.
+    The edge leads from the earlier version's writer to the later one's. ``cyclic`` lists the keys
+    to skip, because the order of their versions is contradictory.
     """
     columns, writes = inferred.columns, inferred.writes
     between = (assumed.slot < len(columns.values)) & (assumed.version < len(columns.values))

@@ -1,7 +1,7 @@
 """Decide, for each consistency model, whether the transactions can be ordered as it demands.
 
-Where the order of writes is known, cycles show what is wrong. Where it is unknown, a model is
-satisfied if some order explains every read.
+Where the order of writes is known, dependency cycles show what is wrong. Where it is unknown, a
+model is satisfied if some order explains every read.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ DEMANDS: Final[Mapping[str, Demand]] = {
     "strong-session-serializable": Demand("serial", _SESSIONS, "no-serial-order-process"),
     "strict-serializable": Demand("serial", (), "no-serial-order-realtime"),
 }
-"""Maps consistency models to the kind of transaction order that each requires, weakest first."""
+"""Maps each consistency model, from weakest to strongest, to the kind of order it requires."""
 
 _OF_SESSIONS: Final = implied_by("causal")
 """Causal consistency and the models it implies, such as the session guarantees.
@@ -73,14 +73,14 @@ guarantees are checked directly only on lists.
 _NO_CYCLES: Final = frozenset(
     {"view-serializable", "monotonic-view", "monotonic-snapshot-read", "pram"}
 )
-"""Models that a history may violate even if it has none of the cycles that they forbid."""
+"""Consistency models that cannot be proven merely by the absence of forbidden cycles."""
 
 _ANY_ORDER: Final = frozenset(
     f"{strong}read-{what}committed"
     for strong in ("", "strong-session-", "strong-")
     for what in ("", "un")
 )
-"""Models that need no search for an order: a history without a forbidden cycle satisfies them."""
+"""Consistency models that every history without a forbidden cycle satisfies."""
 
 
 class Orders:
@@ -91,7 +91,7 @@ class Orders:
         graph: Its dependencies, with process and realtime edges.
         budget: Time and memory limits; exceeding them gives the answer TOO_LONG or TOO_LARGE.
         lists: True if reads return lists.
-        broken: Models that the history is already known to violate.
+        broken: Consistency models that the history is already known to violate.
 
     Attributes:
         known: The answers so far, by model.
@@ -172,11 +172,11 @@ class Orders:
         )
 
     def _cycles_tell(self, demand: Demand) -> bool:
-        """Return whether a history of lists meets ``demand`` as soon as it has no forbidden cycle.
+        """Return whether the absence of forbidden cycles proves that the demanded order exists.
 
-        Reads of lists reveal the order of all appends that were seen, so cycles can miss only a
-        problem with appends that nobody saw. Their order matters only if the model forbids
-        concurrent writes to a key, as snapshot isolation does.
+        The history must be one of lists. Reads of lists reveal the order of all appends that were
+        seen, so cycles can miss only a problem with appends that nobody saw. Their order matters
+        only if the model forbids concurrent writes to a key, as snapshot isolation does.
         """
         if demand.by == "snapshot":
             unseen = self._accesses.key[~self._accesses.placed]
@@ -186,7 +186,7 @@ class Orders:
     def _cycles_tell_of(self, model: str) -> bool:
         """Return whether the absence of forbidden cycles proves that this history meets ``model``.
 
-        Call this only for models that are not in ``DEMANDS``.
+        Call this only for models that have no search for an order (no entry in ``DEMANDS``).
         """
         if model in UNTESTED | _NO_CYCLES or (model in _OF_SESSIONS and not self._lists):
             return False

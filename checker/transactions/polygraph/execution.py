@@ -27,15 +27,15 @@ from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
 _PATIENCE: Final = 8
-"""Decides how to go on when the replay reaches a write whose predecessor still has readers left.
+"""A bias towards delaying a write, in the search for an order of the transactions.
 
-The write can be postponed until after these readers, or moved before the write that they read. Both
-change the order in which the transactions ended. Moving it forward needs backtracking, so that is
-chosen only if postponing would pass more than this many times as many positions.
+The search executes transactions in the order in which they ended. Suppose that B would overwrite
+A's value before C has read it. Then B can be delayed until after C, or moved ahead of A. The latter
+needs backtracking, so it is chosen only if the delay would move B more than this many times as far.
 """
 
 _ASKED_MAX: Final = 10_000
-"""The most graph nodes to visit when checking whether the replay of transactions is deadlocked."""
+"""The check whether a blocked write indirectly waits for itself visits at most this many nodes."""
 
 
 def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run: Any) -> bool:
@@ -49,7 +49,7 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
         budget: Its deadline ends the attempt.
         run: The namespace of kernel functions that ``engine`` returns.
 
-    Cost: O(n), plus the work that is rolled back.
+    Cost: O(n), plus the steps that are repeated after backtracking.
     """
     plan = _plan(polygraph, src, dst, run)
     state = _beginning(polygraph, plan, dst)
@@ -81,11 +81,12 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
 
 
 def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, int]]:
-    """Return, for each blocked graph node, two nodes (early, late) whose swap would unblock it.
+    """Return, for each write that has to wait, a swap of two transactions that would free it.
 
-    A graph node is the start or commit of a transaction. ``early`` is the start of the transaction
-    whose write is in the way, and ``late`` is the commit of the blocked transaction. The pairs are
-    sorted by how many positions ``late`` lies behind ``early`` in the order of end times.
+    ``blocked`` has the graph nodes (starts or commits of transactions) that cannot write a key yet,
+    because another transaction's write is in the way. Each proposal is a pair of nodes (early,
+    late): the start of that other transaction, and the commit of the waiting one. Swaps that agree
+    best with the order in which the transactions ended come first.
     """
     key = state.obstacle[blocked]
     own, holder, writer = plan.txn_of[blocked], state.holder[key], plan.writer[state.current[key]]
@@ -96,7 +97,7 @@ def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, 
 
 
 def _learn(plan: Executable, state: State, before: int, after: int) -> None:
-    """Add a learned edge from graph node ``before`` to the not yet executed node ``after``."""
+    """Add an edge ``before`` -> ``after`` when backtracking; ``after`` must not be executed yet."""
     number = state.count[LINKS]
     state.link[number] = before, after
     state.next_after[number], state.link_after[before] = state.link_after[before], number

@@ -1,9 +1,9 @@
 """Kernels that replay transactions one after another, to find an order that explains all reads.
 
-A *node* is the start or the commit of a transaction. Its *rank* is its position when the
-transactions are sorted by end time. Nodes are executed in order of rank, unless a dependency or a
-pending read forces one to wait. A *link* is an edge that is added when the search backtracks, so
-that the same order is not tried again.
+A *node* is the start or the commit of a transaction. A node's *rank* is its position when nodes are
+sorted by the end times of their transactions. Nodes are executed in order of rank, unless one must
+wait for a dependency, or would overwrite a value that has yet to be read. A *link* is an edge that
+is added when the search backtracks, so that the same order is not tried again.
 
 Example: transaction A writes 1, B writes 2, and C reads 1; they ended in this order. ``advance``
 executes A and stops at B, which would overwrite the 1 before C has read it. Called again, it
@@ -30,18 +30,19 @@ CURSOR: Final = 0
 DONE: Final = 1
 BLOCKED: Final = 2
 LINKS: Final = 3
-"""The index in ``State.count`` of the number of edges learned by backtracking.
+"""``State.count[LINKS]`` counts the edges that the search has added while backtracking.
 
-The three constants above are the indices of the other counters.
+``CURSOR``, ``DONE`` and ``BLOCKED`` index the other counters.
 """
 
 
 class Executable(NamedTuple):
     """The fixed input for replaying transactions: their dependency graph, reads and writes.
 
-    A *node* of the graph is the start or the commit of a transaction, or both. A pair of arrays
-    ``x_from, x`` holds one list for each i: ``x[x_from[i] : x_from[i + 1]]``. The fields not listed
-    here are copied from ``problem.Polygraph`` and ``problem.Accesses``.
+    A *node* of the graph is the start or the commit of a transaction, or both; *auxiliary* nodes
+    only bundle edges. A pair of arrays ``x_from, x`` holds one list for each i: ``x[x_from[i] :
+    x_from[i + 1]]``. The fields not listed here are copied from ``problem.Polygraph`` and
+    ``problem.Accesses``.
 
     Attributes:
         after_from, after: The direct successors of each node.
@@ -122,10 +123,10 @@ class State(NamedTuple):
 def advance(plan: Executable, state: State) -> Any:
     """Execute graph nodes (starts and commits of transactions) until one is blocked; return it.
 
-    Return -1 if no node is ready. A node is ready once all its predecessors were executed; the
-    transaction that ended earliest goes first. A node is blocked if it would replace a version that
-    some transaction has yet to read, or if another transaction has begun, but not yet committed,
-    and writes the same key.
+    Return -1 if no node is ready: either all are executed, or the search is stuck. A node is ready
+    once all its predecessors were executed; the transaction that ended earliest goes first. A node
+    is blocked if it would replace a version that some transaction has yet to read, or if another
+    transaction has begun, but not yet committed, and writes the same key.
     """
     count, key, waiting, holder = state.count, plan.key, state.waiting, state.holder
     while count[CURSOR] < len(plan.node_at):
@@ -194,7 +195,8 @@ def circle(
 ) -> Any:
     """Find out whether the blocked graph node ``u`` indirectly waits for itself (a deadlock).
 
-    Write the blocked nodes of such a cycle into ``found`` and return how many there are.
+    Write the blocked nodes of such a cycle into ``found`` and return how many there are; return 0
+    if no cycle was found.
 
     Args:
         most: The search gives up after visiting this many nodes.
@@ -247,7 +249,8 @@ def comes_before(
 ) -> Any:
     """Return whether the graph has a path from node ``early`` to node ``late``.
 
-    The path may use edges learned by backtracking. ``early`` must have been replayed already.
+    Edges that were added while backtracking count too. ``advance`` must already have executed
+    ``early``: the search for a path skips all nodes that were executed before it.
     """
     queue[0] = late
     asker[late] = late
@@ -275,10 +278,10 @@ def comes_before(
 
 
 def last_reader(plan: Executable, state: State, u: int) -> Any:
-    """Return how far the blocked write at graph node ``u`` would have to be postponed.
+    """Return the position of the last reader for which the write at graph node ``u`` must wait.
 
-    It waits for the remaining readers of the version that it overwrites. The result is the position
-    of the last of them when transactions are sorted by end time, or 0 if none remains.
+    A write must wait until all readers of the key's current version have been executed. Positions
+    count in the order in which the transactions ended. Return 0 if no reader is left.
     """
     e = state.current[state.obstacle[u]]
     highest = 0
@@ -290,7 +293,7 @@ def last_reader(plan: Executable, state: State, u: int) -> Any:
 
 
 def undo(plan: Executable, state: State, last: int) -> None:
-    """Undo the latest steps of the replay, back to and including graph node ``last``."""
+    """Take back the graph nodes that ``advance`` executed last, up to and including ``last``."""
     count = state.count
     u = -1
     while u != last:

@@ -21,7 +21,10 @@ from hearsay.histories.quantities import listed
 from hearsay.histories.txn_columns import WRITE
 
 _TOTAL: Final = ("serial", "snapshot")
-"""The values of ``Demand.by`` that require an order of all transactions, not only of writes."""
+"""The kinds of order, as ``Demand.by`` names them, that put all transactions on one timeline.
+
+They belong to serializability and snapshot isolation. Weaker models order at most the writes.
+"""
 
 Moment = tuple[int, int]
 """A pair (transaction, 0 for its start or 1 for its commit). The second number is always 0 if the
@@ -55,14 +58,17 @@ class _Edge(NamedTuple):
 
 
 class _Against(NamedTuple):
-    """The reason why write A cannot have come before write B: the cycle that this would close.
+    """The evidence that write A cannot have come before write B of the same key.
+
+    Usually it is a path of dependencies from B's writer, either to A's writer or to a transaction
+    that read A. "A before B" would turn that path into a cycle.
 
     Attributes:
-        way: One phrase for each edge of a path that starts at B's writer and contradicts the order.
-            It is empty if a read of a list shows B first, or if B is the initial state.
-        reader: The transaction at the end of that path, which read A although it ran after B. It is
-            -1 if the path ends at A's writer instead.
-        rests_on: The indices in ``Reasons._concluded`` of the conclusions that the path uses.
+        way: One phrase for each edge of the path, such as "T3 read y from T2". It is empty if no
+            path is needed: a read of a list shows B first, or B is the initial state.
+        reader: The reader of A at which the path ends, or -1 if it ends at A's writer.
+        rests_on: The orders of other writes that were deduced earlier and that the path uses, as
+            indices in ``Reasons._concluded``.
         cycle: The steps of the cycle.
     """
 
@@ -221,7 +227,8 @@ class Reasons:
     def _is_known_before(self, one: _Entry, other: _Entry) -> bool:
         """Return whether version ``one`` is known, without any deduction, to precede ``other``.
 
-        It is if ``one`` is the initial state, or if a list that was read shows the order.
+        The initial state precedes every other version, and a read of a list shows the order of its
+        elements.
         """
         if one.version < 0 or other.version < 0:
             return one.version < 0
@@ -275,7 +282,11 @@ class Reasons:
                 self._add((reader, 0), missed)
 
     def _told(self, pair: tuple[_Entry, _Entry], one: _Against, other: _Against) -> Iterator[str]:
-        """Yield the proof: its intermediate conclusions, then why ``pair`` fits neither order."""
+        """Yield the lines of a proof that neither of the two writes in ``pair`` can come first.
+
+        ``one`` is the evidence against the order (pair[0], pair[1]), and ``other`` against the
+        reverse. The proof begins with the orders of other writes on which that evidence relies.
+        """
         needed = set(one.rests_on | other.rests_on)
         for number in range(len(self._concluded) - 1, -1, -1):
             if number in needed:
@@ -327,30 +338,29 @@ class Reasons:
         if otherwise.reader < 0:
             return known
         read = f"{_name(otherwise.reader)} {self._missed(second, first)}"
-        return f"{known}. {read}, so {_name(second.writer)} wrote it last"
+        last = f"{_name(second.writer)} wrote {self._words.key(second.key)} last"
+        return f"{known}. Yet {read}, so {last}"
 
     def _reason(self, first: _Entry, second: _Entry, against: _Against) -> str:
-        """Say in one sentence why version ``first`` cannot precede version ``second``."""
+        """Say why version ``first`` cannot precede version ``second``."""
         known = self._known(second, against)
         if against.reader < 0:
             return known
-        reader = _name(against.reader)
-        is_named = len(against.way) > 1 or known.startswith(f"{reader} ")
-        return f"{known}, yet {'it' if is_named else reader} {self._missed(first, second)}"
+        return f"{known}. Yet {_name(against.reader)} {self._missed(first, second)}"
 
     def _known(self, second: _Entry, against: _Against) -> str:
         """Say how we know that the writer of version ``second`` preceded some other transaction.
 
-        ``against`` holds the steps. Example: ``T3 read y from T2 and T4 read z from T3, so T4 came
-        after T2``.
+        ``against`` holds the steps. Example: ``T3 read y from T2 and T4 read z from T3, so T4 must
+        see T2's writes``.
         """
         known = listed(against.way)
-        if against.reader >= 0 and len(against.way) > 1:
-            known += f", so {_name(against.reader)} came after {_name(second.writer)}"
+        if against.reader >= 0:
+            known += f", so {_name(against.reader)} must see {_name(second.writer)}'s writes"
         return known
 
     def _missed(self, first: _Entry, second: _Entry) -> str:
-        """Say that a read saw ``first``, not ``second``.
+        """Say that a read saw the version ``first`` of a key, and not the version ``second``.
 
         Example: ``read x -> 1 from T1, not the 2 from T2``.
         """
@@ -364,7 +374,7 @@ class Reasons:
 
 
 def _because(order: str, why: str) -> str:
-    """Return "``order``: ``why``", or only ``why`` if it already begins by stating the order."""
+    """Join a claim such as "T1 came before T2" and its reason, unless the reason restates it."""
     return why if why.startswith(f"{order} in ") else f"{order}: {why}"
 
 

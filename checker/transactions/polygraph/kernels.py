@@ -1,16 +1,17 @@
 """The loops over polygraphs; the rules of ``checker.transactions.kernels`` apply.
 
 ``begin[t]`` and ``commit[t]`` are the graph nodes at which transaction t starts and commits. They
-are one and the same node, except under snapshot isolation. Further, *auxiliary* nodes only bundle
-edges.
+are one and the same node, except under snapshot isolation. All other nodes are *auxiliary*: they
+only bundle edges.
 
 An *entry* is a version that was written; entries are sorted by key. ``writer[i]`` is the
 transaction that wrote entry i, and ``reader[reader_from[i] : reader_from[i + 1]]`` are the others
 that read it.
 
-Example: transactions 0 and 1 both wrote x, and transaction 2 read x from 0 and something else from
-1. Suppose that 0 wrote x first. Then 2 read x before 1 replaced it, so 2 comes before 1. But 1
-comes before 2, which read from it. So 1 wrote x first, and ``prune`` adds an edge from 1 to 0.
+Example: transactions 0 and 1 both wrote x. Transaction 2 read x from transaction 0, and y from
+transaction 1. Suppose that 0 wrote x first. Then 2 read x before 1 replaced it, so 2 comes before
+1. But 1 comes before 2, which read from it. So 1 wrote x first, and ``prune`` adds an edge from 1
+to 0.
 """
 
 from __future__ import annotations
@@ -66,8 +67,9 @@ def close(
     """Set ``reach[u]`` to a bitmask of the nodes reachable from u; bit i is node ``first + i``.
 
     Args:
+        start, order, dst: The successors of u are ``dst[order[start[u] : start[u + 1]]]``.
         sequence: All nodes, in topological order.
-        bit: The powers of two, as unsigned words.
+        bit: ``bit[i]`` is ``1 << i``, as an unsigned 64-bit number.
     """
     width = reach.shape[1]
     for at in range(len(sequence) - 1, -1, -1):
@@ -97,9 +99,9 @@ def prune(
 ) -> tuple[int, int, int]:
     """Try to decide which of two versions of a key, ``first[p]`` or ``second[p]``, is the older.
 
-    If one order would close a cycle, the other one holds: add edges to the later entry's writer
-    from the writer and the readers of the earlier entry. If ``src`` has no room for these edges,
-    the pair stays undecided.
+    If one order would close a cycle, the other one holds. The writer and the readers of the older
+    version then each get an edge to the writer of the newer one. New edges are appended to ``src``
+    and ``dst``; if they do not fit, the pair stays undecided.
 
     Return how many pairs stay undecided (they are moved to the front), the new number of edges, and
     the index of a pair for which neither order is possible, or -1.

@@ -1,10 +1,11 @@
-"""Compute whose writes each transaction must see, and what its reads then say about write order.
+"""Work out which writes each transaction must see, and deduce the order of writes from that.
 
 Transaction B *knows of* A if A's writes must be visible to B; see ``visibility``.
 
 There are two representations. ``Bits`` takes a bit for each pair of transactions. ``Clocks`` takes
 a vector clock for each transaction, with one number per client, so it is small if few clients made
-many transactions. Both are computed in blocks of columns that fit into memory.
+many transactions. Both are matrices with a row per transaction, and are computed a few columns at a
+time to fit into memory.
 """
 
 from __future__ import annotations
@@ -29,9 +30,9 @@ BLOCK_BYTES: Final = 2**28
 Pairs = tuple[Int32s, Int32s]
 """Pairs of transactions, as two arrays."""
 Table = NDArray[Any]
-"""Some columns of the matrix that says who must see whose writes; each transaction has a row.
+"""A block of columns of the visibility matrix, which says who must see whose writes.
 
-``Bits`` and ``Clocks`` define the two encodings.
+Each transaction has a row: a bit set in the class ``Bits``, a vector clock in ``Clocks``.
 """
 
 
@@ -41,8 +42,8 @@ class SessionChains:
 
     Attributes:
         count: Number of chains.
-        chain: The chain of each transaction; the initial state comes last and is in a chain of its
-            own.
+        chain: The chain of each transaction; an extra last element gives the initial state a chain
+            of its own.
         place: The place of each transaction in its chain, from 1 on.
         previous: The predecessor of each transaction in its chain, or -1.
         are_processes: True if each chain has the transactions of only one process.
@@ -56,7 +57,7 @@ class SessionChains:
 
 
 def chains_of(inferred: Inferred, run: Any) -> SessionChains:
-    """Group the transactions into as few per-client sequences (*chains*) as is easily possible.
+    """Group the transactions into a few *chains*: sequences that one client could have executed.
 
     All transactions of a process go into one chain. A new process reuses the chain of a process
     whose last transaction has ended, which keeps vector clocks short.
@@ -83,7 +84,7 @@ class Bits:
     """The causal order of transactions, as a matrix with one bit for each pair.
 
     The bit in row t and column u is set if u must see t's writes ("u knew of t"). The matrix is
-    computed in blocks of columns; ``first`` is always the first column of a block.
+    computed in blocks of columns; the methods call the index of a block's first column ``first``.
 
     Args:
         accesses: The reads and writes of the transactions.
@@ -102,7 +103,11 @@ class Bits:
         self.sequence = sorted_forward(accesses.txns, self._out, dst, run)
 
     def blocks(self) -> Iterator[tuple[int, Table]]:
-        """Yield the causal order in blocks of columns, as (index of first column, bits)."""
+        """Yield the bit matrix of the causal order in blocks of columns that fit into memory.
+
+        Each item is (index of the block's first column, block). The bit in row t and column u is
+        set if transaction t causally precedes transaction u.
+        """
         txns = self._accesses.txns
         width = min((txns + 63) // 64, 1 + BLOCK_BYTES // txns // 8)
         for first in range(0, txns, 64 * width):
@@ -114,8 +119,9 @@ class Bits:
     def overwritten(self, first: int, reach: Table) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-        That follows if someone read B's value although A was in the reader's causal past. ``first``
-        and ``reach`` are one item from ``blocks``; only the readers in that block count.
+        That follows if someone read B's value although A was in the reader's causal past. Only the
+        readers in one block of columns count: ``first`` and ``reach``, as yielded by
+        ``self.blocks()``.
         """
         accesses = self._accesses
         return _listed(
@@ -129,9 +135,10 @@ class Bits:
 
     @staticmethod
     def has(one: Int32s, other: Int32s, first: int, reach: Table) -> bool:
-        """Return whether, for any i, transaction ``one[i]`` causally precedes ``other[i]``.
+        """Return whether transaction ``one[i]`` causally precedes ``other[i]`` for at least one i.
 
-        ``first`` and ``reach`` are one item from ``blocks``; pairs outside that block are ignored.
+        Only one part of the causal order is consulted: ``first`` and ``reach``, as yielded by
+        ``self.blocks()``. Pairs that this part does not cover are ignored.
         """
         place = other - first
         within = (place >= 0) & (place < 64 * reach.shape[1])
@@ -142,9 +149,9 @@ class Bits:
 class Clocks:
     """The causal order of transactions, as one vector clock for each transaction.
 
-    ``chains`` groups the transactions into one sequence per client. Row t, column c counts the
-    transactions of sequence c that causally precede t. The other arguments, the attributes and the
-    methods are as in ``Bits``.
+    ``chains`` groups the transactions into one sequence per client. Element c of transaction t's
+    clock counts the transactions of sequence c that causally precede t. The other arguments, the
+    attributes and the methods are as in ``Bits``.
     """
 
     def __init__(
@@ -172,8 +179,9 @@ class Clocks:
     def overwritten(self, first: int, clock: Table) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-        That follows if someone read B's value although A was in the reader's causal past. ``first``
-        and ``clock`` are one item from ``blocks``; A is looked for only in that block.
+        That follows if someone read B's value although A was in the reader's causal past. A is
+        looked for only in one block of columns: ``first`` and ``clock``, as yielded by
+        ``self.blocks()``.
         """
         accesses, chains = self._accesses, self._chains
         by_chain = stable_order(chains.chain[accesses.writer])
@@ -190,9 +198,10 @@ class Clocks:
         )
 
     def has(self, one: Int32s, other: Int32s, first: int, clock: Table) -> bool:
-        """Return whether, for any i, transaction ``one[i]`` causally precedes ``other[i]``.
+        """Return whether transaction ``one[i]`` causally precedes ``other[i]`` for at least one i.
 
-        ``first`` and ``clock`` are one item from ``blocks``; pairs outside that block are ignored.
+        Only one part of the vector clocks is consulted: ``first`` and ``clock``, as yielded by
+        ``self.blocks()``. Pairs that this part does not cover are ignored.
         """
         chain = self._chains.chain[one] - first
         within = (chain >= 0) & (chain < clock.shape[1])

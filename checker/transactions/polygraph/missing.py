@@ -1,4 +1,4 @@
-"""Report that no order of transactions satisfies a model, with a small subset as evidence."""
+"""Report that no order of transactions satisfies a model, with a few of them as evidence."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""Roughly how many subsets of the transactions are checked to find a small counterexample.
+"""An estimate (not a limit) of the number of checks needed to find a small counterexample.
 
-The estimate decides whether the compiled kernels are worth loading.
+``engine`` uses it to decide whether the compiled kernels are worth loading.
 """
 
 _FOLLOWED_MAX: Final = 6
 """A counterexample with more transactions is hard to follow, so a smaller one is searched for."""
 _PRIME: Final = 1009
 _FACTORS: Final = (541, 547, 557, 563)
-"""Seeds for retrying the search for a small counterexample with the transactions shuffled.
+"""Multipliers that shuffle the transactions when the search for a counterexample is retried.
 
 Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PRIME``.
 """
@@ -42,8 +42,8 @@ Infer = Callable[[TxnColumns], Inferred]
 _EXPLAINS: Final = {
     "atomic": "no order of writes lets every transaction see all or none of another's writes",
     "causal": "no order of writes lets every transaction see all writes in its causal past",
-    "past": "a transaction read a value that it knew to be overwritten",
-    "snapshot": "no order of snapshots and commits explains all reads",
+    "past": "a transaction read a value that was overwritten in its causal past",
+    "snapshot": "no order of transaction starts and commits explains all reads",
     "serial": "no order of transactions explains all reads",
 }
 _KEEPING: Final = {
@@ -113,9 +113,9 @@ def no_order(
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return a small set of transactions for which ``fails`` is true.
 
-    The search begins in the range ``near``; ``txns`` is the number of all transactions. Another
-    order of trying them may give a smaller set. So if the first result has more than
-    ``_FOLLOWED_MAX`` members, the search is repeated on a wider range, in several shuffled orders.
+    The search begins in the range ``near``; ``txns`` is the number of all transactions. The result
+    depends on which transactions are candidates, and on their order. If it has more than
+    ``_FOLLOWED_MAX`` members, the search is retried on a wider range, shuffled in several ways.
     """
     rows = min((_smallest(left, fails) for left in (near, near[::-1])), key=len)
     if len(rows) <= _FOLLOWED_MAX:
@@ -129,12 +129,12 @@ def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> 
 def _smallest(left: Sequence[int], fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return a failing subset of the candidates that stops failing if any one member is removed.
 
-    ``left`` holds the candidates. Every superset of a failing set must fail too. Each round bisects
-    for the shortest prefix of the candidates that fails together with the members found so far. The
-    last element of that prefix is a new member, and the elements before it are the next candidates.
-    They are tried backwards, because the other members are usually close to the one just found.
+    ``left`` holds the candidates. Every superset of a failing set must fail too. Each round finds
+    one member: it bisects for the shortest prefix of ``left`` that fails together with the members
+    so far, and takes that prefix's last element. The next round searches the rest of the prefix in
+    reverse, because members usually lie close together.
 
-    Cost: O(log n) calls of ``fails`` for each number returned.
+    Cost: O(log n) calls of ``fails`` for each member.
     """
     needed: list[int] = []
     while left and not fails(tuple(sorted(needed))):

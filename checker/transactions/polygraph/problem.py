@@ -32,8 +32,8 @@ class Accesses:
         txns: Number of transactions, including the extra one.
         writer: The transaction that wrote each entry; entries are sorted by key.
         key: The key of each entry.
-        placed: True for each entry whose position in its list is known, because a read saw it. The
-            other entries of that key come after these.
+        placed: True for each append whose position in the key's list is known, because a read saw
+            it. The other entries of that key come after these.
         reader_from, reader: The other transactions that read each entry.
         write_from, write: The entries that each transaction wrote, ascending.
         read_from, read: The entries of others that each transaction read, ascending.
@@ -143,7 +143,7 @@ def are_chains(accesses: Accesses) -> bool:
 
 
 def answered_outside(inferred: Inferred) -> Int64s:
-    """Return the answered reads (micro-operations) of keys that the reader had not yet written."""
+    """Return the indices of the answered reads whose transaction had not yet written the key."""
     columns = inferred.columns
     answered = columns.outcome[inferred.writes.txn_of] == OK
     reads: Int64s = np.flatnonzero((columns.f == READ) & (inferred.external == 1) & answered)
@@ -205,7 +205,8 @@ def _split(known: Polygraph, kind: UInt8s) -> Polygraph:
 
     An rw edge says that the reader read before the writer committed. Any other dependency says that
     the later transaction read after the earlier one had committed. Auxiliary nodes, which only
-    bundle edges between transactions, can carry both sorts, so they are split in two as well.
+    bundle edges between transactions, can lie on either sort of dependency, so they are split in
+    two as well.
     """
     on = kind == ON
     source = 2 * known.src + (kind != RW)

@@ -30,8 +30,8 @@ class TransactionRefuter:
     For each pair of writes of a key, if one order would close a cycle, the other one must hold, and
     that may decide other pairs. ``explain.Reasons`` puts the same reasoning into words.
 
-    The search for a small counterexample asks about hundreds of subsets of the transactions. So
-    dependencies are inferred only once, for the whole history.
+    This class serves to find a small counterexample, so it is asked about hundreds of subsets of
+    the transactions. To be fast, it reuses the dependencies of the whole history.
     """
 
     def __init__(self, inferred: Inferred, demand: Demand) -> None:
@@ -52,7 +52,7 @@ class TransactionRefuter:
             self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
 
     def narrowed(self) -> range:
-        """Return a range of transactions that violate the consistency model, or an empty range.
+        """Return a range of transactions that together violate the model, or an empty range.
 
         Most anomalies span few transactions, so short ranges are tried first. That is cheaper than
         beginning with the whole history, as the cost grows with the cube of a range's length.
@@ -70,8 +70,8 @@ class TransactionRefuter:
     def refutes(self, rows: Sequence[int]) -> bool:
         """Return True if the given transactions alone provably violate the consistency model.
 
-        ``rows`` lists them in ascending order. False proves nothing, since there is no
-        backtracking.
+        ``rows`` lists them in ascending order. False proves nothing: this method only deduces the
+        order of writes, and misses violations that show only when both orders of a pair are tried.
         """
         accesses = self._accesses
         part = np.append(np.array(rows, dtype=np.int64), accesses.txns - 1)

@@ -19,14 +19,14 @@ BIT: Final = 1 << np.arange(64, dtype=np.uint64)
 Words = NDArray[np.uint64]
 
 _PAIR_BYTES: Final = 40
-"""The memory that it takes to list one pair of writes."""
+"""The bytes of memory that the search needs for each pair of writes to one key."""
 _EXECUTED_FROM: Final = 1_000
-"""Above this many starts and commits, ``solve`` first tries to replay the transactions greedily.
+"""Above this many starts and commits of transactions, ``solve`` first tries a greedy order.
 
 For smaller histories it is faster to deduce the order of writes right away.
 """
 _ROOM: Final = 1024
-"""Each round of pruning has room for one new edge per undecided pair of writes, plus this many."""
+"""The buffer for deduced edges holds one per undecided pair of writes, plus this many."""
 
 
 class Solution(Enum):
@@ -43,8 +43,8 @@ def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     """Decide whether the transactions can be ordered.
 
     If there are many transactions, first try to execute them in the order in which they ended. If
-    that fails, or if there are few, order each pair of writes for which one of the two orders would
-    close a cycle. Then search the orders of the remaining pairs by backtracking.
+    that fails, or if there are few, deduce the order of pairs of writes: if "A before B" would
+    close a cycle, B comes before A. Then search the orders of the remaining pairs by backtracking.
 
     Cost: O(n log n) if execution succeeds; otherwise O(n^2) bits of memory for n transactions.
     """
@@ -181,7 +181,7 @@ def sorted_forward(nodes: int, out: Adjacency, dst: Int32s, run: Any) -> Int64s 
 
 
 def _pairs(key: Int32s, entries: Int64s) -> tuple[Int32s, Int32s]:
-    """Return all pairs of these entries that share a key; entries must be ascending by key."""
+    """Return all pairs of writes to the same key; ``entries`` indexes ``key``, sorted by key."""
     place = np.arange(len(entries))
     later = np.searchsorted(key[entries], key[entries], side="right") - place - 1
     first = np.repeat(place, later)

@@ -5,8 +5,9 @@ of everything that those knew of. If sessions count, it also knows of the earlie
 its process.
 
 Example: transactions 0 and 1 both write x and y; transaction 2 reads x from 0 and y from 1, so it
-knows of both. It saw the x of transaction 0, so transaction 1 wrote x first. It saw the y of
-transaction 1, so transaction 0 wrote y first. No order of the two fits both.
+knows of both. It saw the x of transaction 0, which must therefore have overwritten the x of
+transaction 1. Likewise, transaction 1 must have overwritten the y of transaction 0. No order of the
+two fits both.
 
 Sources: Biswas & Enea 2019; without an order of all writes, Bouajjani et al. 2017; with a clock
 for each transaction, Liu et al. 2024 (Plume) and Møldrup & Pavlogiannis 2025 (AWDIT).
@@ -34,7 +35,7 @@ from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.checker.transactions.polygraph.solve import Solution, sorted_forward
 
 CHAINED_FROM: Final = 32
-"""The average number of transactions per client from which causality is kept in vector clocks.
+"""Vector clocks are used if the clients ran at least this many transactions each, on average.
 
 A clock takes 32 bits per client, and the alternative (``Bits``) one bit per transaction.
 """
@@ -53,10 +54,11 @@ def knows_no_better(
 ) -> Solution:
     """Return ``ORDER`` if no transaction missed a write that it must see, ``NO_ORDER`` if one did.
 
-    A transaction *knows of* another if it must see the other's writes. Suppose that it knew of A,
-    but read one of A's keys from B. Then B must have overwritten A. If ``converges`` is true, all
-    these orderings and the edges of ``polygraph`` must form no cycle. Otherwise the read is wrong
-    only if A knew of B, which makes B's value the older one.
+    A transaction *knows of* another if it must see the other's writes. Suppose that A and B both
+    wrote x, and a reader knew of A but saw B's x. That is correct only if B wrote x after A. If
+    ``converges`` is true, one order must satisfy all such constraints and the edges of
+    ``polygraph``. If it is false, the read is wrong only if A knew of B, so that B's x is certainly
+    the older one.
 
     Args:
         polygraph: The reads, writes and known order; it must have been built without rw edges.
@@ -105,7 +107,7 @@ def _judged(
     *,
     converges: bool,
 ) -> Solution:
-    """Decide whether every transaction saw the writes in its causal past, which ``known`` holds.
+    """Decide whether each transaction saw all writes that precede it in the order ``known``.
 
     Return ``ORDER`` if so, ``NO_ORDER`` if not, or ``TOO_LONG`` if time runs out. If ``converges``
     is true, all processes must also agree on one order of writes. That order must respect

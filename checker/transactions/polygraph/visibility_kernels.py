@@ -1,8 +1,8 @@
 """Kernels that deduce the order of writes from what each transaction was obliged to see.
 
-A transaction *knows of* those whose writes it must see. If it knew of A, but read one of A's keys
-from B, then B must have overwritten A. The ``overwritten_*`` kernels find such pairs (A, B). The
-conventions of ``checker.transactions.kernels`` apply.
+A transaction *knows of* another if it must see the other's writes. If A and B both wrote x, and a
+reader knew of A but saw B's x, then B must have overwritten A. The ``overwritten_*`` kernels find
+such pairs (A, B). The conventions of ``checker.transactions.kernels`` apply.
 
 Knowledge is kept as *clocks* if few clients made the transactions. The transactions of a client
 form a *chain*, in which each knows of those before it. So one number for each chain says which of
@@ -12,7 +12,7 @@ Example: one client ran transactions 0 and 1 (chain 0). Another ran transaction 
 read from transaction 0.
 
     chain    0 0 1
-    place    1 2 1
+    place    1 2 1                  the position of each transaction in its chain
     clock    [0 0] [1 0] [1 0]      transaction 2 knows of one transaction of chain 0
 """
 
@@ -127,12 +127,13 @@ def overwritten_by_clock(
 ) -> int:
     """Find pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-    That follows if someone read B's value although A was in the reader's causal past. Of each
-    client's transactions (its *chain*), only the latest such A is paired with B, and only if A is
-    not already in B's causal past. All other pairs follow by transitivity. Return the number of
-    pairs; those that do not fit into ``src`` and ``dst`` are only counted.
+    If a reader had A in its causal past but saw B's value, then B wrote later. Pairs that follow by
+    transitivity are left out: A must not be in B's causal past already, and only the latest A of
+    each *chain* (one client's transactions) is used. Return the number of pairs; those that do not
+    fit into ``src`` and ``dst`` are only counted.
 
     Args:
+        key, writer, reader_from, reader: As in ``problem.Accesses``.
         ranked, chain, place: The writer of each version, its chain, and its position in that chain;
             sorted by key, chain and position.
         first, clock: As in ``advance_clocks``.
@@ -242,9 +243,9 @@ def overwritten_at_once(
 ) -> int:
     """Find pairs (A, B) of transactions where, under read atomicity, B must have overwritten A.
 
-    That follows if a reader had to see A's writes, but read one of A's keys from B. A reader must
-    see the writes of those that it read from directly. If ``latest`` is not empty, it must also see
-    those of its own session; there, only the latest writer of each key is used. Return the number
+    A transaction that read anything from A must see all of A's writes. If it nevertheless saw B's
+    value of a key that A wrote, then B wrote later. If ``latest`` is not empty, sessions count too:
+    A may also be the last transaction in the reader's session that wrote the key. Return the number
     of pairs; those that do not fit into ``src`` are only counted.
 
     Args:

@@ -108,9 +108,9 @@ def _newcomer(
 ) -> NodeSpec:
     """Return the ``NodeSpec`` for starting ``node``, which is being added to the cluster.
 
-    A node that ran before keeps its addresses. A new node gets those that the cluster's
-    configuration lists for it, or else ``address`` and ``metrics``. It serves metrics only if the
-    configuration has metrics addresses.
+    A node that ran before keeps its addresses. A new node takes them from the cluster's
+    configuration, or else from the arguments ``address`` and ``metrics``. It serves metrics only if
+    the configuration has metrics addresses.
     """
     earlier = data / node / FILE_NAME
     address = known.addresses.get(node, address)

@@ -41,7 +41,7 @@ def status(data: Path, configuration: Path | None, *, watch: bool, as_json: bool
     """Print the state of every node; with ``watch`` repeatedly, until Ctrl-C.
 
     Returns:
-        ``ENVIRONMENT`` if no node answered (with ``watch``: the last time), else ``VALID``.
+        ``ENVIRONMENT`` if no node answered the last query, else ``VALID``.
 
     Raises:
         BadInput: The configuration file is missing or wrong.
@@ -133,7 +133,7 @@ def status_table(statuses: Statuses) -> Table:
     """Return a table with one row for each node.
 
     A node's lag is the last index of the longest log minus the node's applied index. Learners and
-    removed nodes are marked as such. The node with the newest log decides who they are.
+    removed nodes are marked as such, according to the membership in the newest log.
     """
     # Without a box ten columns fit into 80 characters.
     table = Table(box=None, padding=(0, 2, 0, 0))

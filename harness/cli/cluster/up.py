@@ -55,7 +55,7 @@ def up(
     if bug is not None and bug not in CATALOGUE:
         raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
     if tls and configuration is not None:
-        raise BadInput('--tls: set "tls" in the configuration file instead')
+        raise BadInput('--tls: cannot be used with a configuration file; set "tls" in that file')
     with writing(data), as_command_errors():
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
@@ -84,7 +84,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
     """Run one node until Ctrl-C.  Raises the same errors as ``up``.
 
     A node with no data may have lost its disk, and with it a vote that it cast (PROTOCOL rule 12).
-    So if the other nodes have already held an election, it catches up before it votes.
+    So if the cluster has already held an election, such a node catches up before it votes.
     """
     with writing(data), as_command_errors():
         known, node = known_cluster(configuration, data), NodeId(name)
@@ -110,7 +110,9 @@ def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
         known = known_cluster(configuration, data)
         if known.gateway is None:
             example = '"gateway": {"address": "127.0.0.1:8000"}'
-            raise ConfigurationError(known.file, "gateway", f"is missing; add {example}")
+            raise ConfigurationError(
+                known.file, "gateway", f"is missing; add {example} to this file"
+            )
         _secure(known)
         data.mkdir(parents=True, exist_ok=True)
         return asyncio.run(_serve(known, data, (), with_gateway=True))
@@ -200,8 +202,8 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
     """Return whether no node has run yet.
 
     Raises:
-        BadInput: Only some nodes have data, and ``rebuild`` is not set. The others may have
-            forgotten their votes (PROTOCOL rule 12).
+        BadInput: Only some nodes have data, and ``rebuild`` is not set. The nodes without data may
+            have forgotten their votes (PROTOCOL rule 12).
         BadInput: No node has data, and ``rebuild`` is set. An empty cluster would silently replace
             the old one.
     """
@@ -214,7 +216,7 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
         )
     if rebuild and not any(ran.values()):
         raise BadInput(
-            f"{data}: --rebuild needs the data of at least one node, and there are none; without"
+            f"{data}: --rebuild needs the data of at least one node, but no node has any; without"
             " --rebuild the command creates a new, empty cluster"
         )
     return not any(ran.values())

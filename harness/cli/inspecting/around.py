@@ -1,4 +1,4 @@
-"""Find the time window that ``--around`` selects: around an operation or the run's failure."""
+"""Find the time window that ``--around`` selects, near an operation or the run's failure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hearsay.histories.op import FOREVER, Op
 
 FAILURE: Final = "failure"
 AROUND_FAILURE: Final = "This is what happened around the failure. '--from 0' shows the whole run."
-"""The note printed below a listing that, for lack of filters, shows only the time of failure."""
+"""The note below a listing that shows only the time around the failure, as it does by default."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,7 +26,7 @@ class Part:
     ops: frozenset[int]
 
     def shows(self, op: Op) -> bool:
-        """Return whether ``op`` is highlighted, or overlaps the time from ``begin`` to ``end``."""
+        """Return whether ``op`` is highlighted, or overlaps this time window."""
         ended = op.invoked if op.completed == FOREVER else op.completed
         return op.index in self.ops or (op.invoked <= self.end and ended >= self.begin)
 

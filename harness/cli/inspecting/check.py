@@ -74,7 +74,7 @@ class FileOptions:
     Attributes:
         asked: The model or workload to judge it by, with its options.
         format: One of ``FORMATS``; ``None`` means that it is detected.
-        renamed: Names of functions in the file, each with the name that it stands for.
+        renamed: Function names that the file uses, each with the name to read it as.
         draw: The directory for pictures of dependency cycles.
         report: The command line as typed, which the HTML report quotes; "" means "write no report".
         explain: The ``hearsay explain`` command to suggest when the output is cut to one screen; ""
@@ -91,11 +91,14 @@ class FileOptions:
     typed: tuple[str, ...] = ()
 
     def require_none(self, target: str) -> None:
-        """Raise ``BadInput`` if an option for files was typed; call this for non-file targets."""
+        """Raise ``BadInput`` if the user typed an option that works only for history files.
+
+        Call this if ``target``, the argument of the command, names a stored run and not a file.
+        """
         if foreign := [option for option in self.typed if option not in OPTIONS_FOR_RUNS]:
             raise BadInput(
                 f"{foreign[0]}: works only for history files, and {target} is not a file; to judge"
-                " a run with other options than its own, give the path of its journal.jsonl"
+                " a run with different options, give the path of its journal.jsonl"
             )
 
 
@@ -234,14 +237,16 @@ def _verdicts(
 
 
 def _only_initial(history: History, question: Question) -> str:
-    """Return a message if the reads saw nothing but initial values, so that no check is possible.
+    """Return a message if nothing can be checked because reads saw only initial values.
 
     Otherwise return "".
     """
     if not history.observations():
         return "no operation saw anything, except for the contents that --initial gives"
     if question.is_initial_seen and tells_only_beginning(history):
-        return "--initial unknown takes each key's first read on trust, and no key was read again"
+        return (
+            "--initial unknown accepts each key's first read, and there is no later read to check"
+        )
     return ""
 
 
@@ -294,8 +299,9 @@ def _beginning_hint(history: History) -> str:
 def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
     """Return whether the history has transactions, and none read a value that nobody wrote.
 
-    If so, the user needs no hint about ``--initial``. Looking for a read that precedes its write
-    would give false hints here, because many files do not list transactions in order of time.
+    If so, the hint to use ``--initial`` is suppressed. That hint is normally given when a value is
+    read before any write. But many files of transactions are not in order of time, so there it
+    would often be wrong.
     """
     return _is_of_transactions(question) and not any(
         anomaly.kind == "garbage-read"

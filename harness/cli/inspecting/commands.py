@@ -182,7 +182,7 @@ def log(
     begin: BeginOption = None,
     end: EndOption = None,
     who: Annotated[
-        list[str] | None, typer.Option(help="Show only this node (n0) or process (p4).")
+        list[str] | None, typer.Option(help="Show only this node or process, such as n0 or p4.")
     ] = None,
     only: Annotated[
         list[str] | None,
@@ -324,7 +324,7 @@ FaultFilter = Annotated[
 BugFilter = Annotated[
     str | None,
     typer.Option(
-        help="List only runs with this deliberate bug, or 'none', or 'any'.",
+        help="List only runs with this deliberate bug; 'any' means some bug, 'none' no bug.",
         autocompletion=complete_bug,
     ),
 ]

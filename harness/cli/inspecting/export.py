@@ -43,7 +43,7 @@ It runs before the output file is created, so an error leaves no file behind.
 
 
 def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCode:
-    """Write ``target`` in the format ``to`` to the file ``out``, and print the file's name."""
+    """Write a run or history file (``target``) in the format ``to``; print the output's path."""
     if to not in FORMATS:
         is_file = history_file(target, store) is not None
         known = [name for name in FORMATS if not (is_file and name in OF_RUNS)]
@@ -64,7 +64,7 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
 
 
 def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Prepare:
-    """Build the ``Prepare`` of a text format; each string from ``make`` is followed by ``end``."""
+    """Build the exporter for a text format; it writes each string from ``make``, then ``end``."""
 
     def prepare(source: LoadedHistory) -> Write:
         pieces = make(source)

@@ -1,4 +1,4 @@
-"""``hearsay log``: show what all files of a run say about an interval, in order of time."""
+"""``hearsay log``: merge what all files of a run say about a time span, in order of time."""
 
 from __future__ import annotations
 
@@ -83,7 +83,9 @@ def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> 
     if not lines:
         console.print("No line matches.")
     for path, count in log.untimed.items():
-        console.print(f"(left out: {counted(count, 'line')} of {path} without a time)", style="dim")
+        console.print(
+            f"(left out: {counted(count, 'line')} of {path} with no timestamp)", style="dim"
+        )
     if part is not None and wanted.around is None:
         console.print(AROUND_FAILURE, style="dim")
     return ExitCode.VALID

@@ -15,7 +15,7 @@ def history_file(target: str, store: Path) -> Path | None:
     For any other directory, the history file inside it is returned.
 
     Raises:
-        BadInput: ``target`` has the suffix of a file, and does not exist.
+        BadInput: ``target`` has a file extension, but does not exist.
         UnreadableHistory: The directory holds no history.
     """
     path = Path(target)

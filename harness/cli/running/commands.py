@@ -33,8 +33,9 @@ def run(
     explore: Annotated[
         str,
         typer.Option(
-            help="Strategy that chooses the seeds of repeated runs: random (consecutive seeds);"
-            " coverage (seeds whose faults are untried, or have led to rare states).",
+            help="Strategy that chooses the seeds for --repeat: random (consecutive seeds);"
+            " coverage (prefers kinds of faults that are untried or led earlier runs to rare"
+            " states).",
             autocompletion=one_of("harness.exploration.live_explorers:LIVE_EXPLORERS"),
         ),
     ] = "random",
@@ -58,7 +59,7 @@ def run(
 ) -> None:
     """Run a live cluster with faults, and check what clients saw.
 
-    The operations of the clients are recorded and judged, and a page reports the result.
+    The operations of the clients are recorded and judged, and an HTML report shows the result.
     """
     from hearsay.harness.cli.running.run import make_runs
 
@@ -182,7 +183,7 @@ def explore(
         typer.Option(help="Number of nodes; default: 3, or as many as the bug needs."),
     ] = None,
     entries: Annotated[
-        int, typer.Option(help="Number of client writes that all logs together may hold.")
+        int, typer.Option(help="Number of distinct client writes that the logs may hold.")
     ] = 2,
     terms: Annotated[int, typer.Option(help="Last term for which a node may campaign.")] = 3,
     crashes: Annotated[
@@ -203,7 +204,7 @@ def explore(
     replay: Annotated[
         str | None,
         typer.Option(
-            metavar="STEPS", help="Do not search, but show one schedule that a search has printed."
+            metavar="STEPS", help="Do not search, but replay these steps, as printed by a search."
         ),
     ] = None,
 ) -> None:
@@ -251,7 +252,7 @@ def campaign(
 ) -> None:
     """Make the runs that a TOML file describes.
 
-    Failures are grouped by cause, and one page reports all of them. Interrupted? The same command
+    Failures are grouped by cause, and one HTML report shows them all. Interrupted? The same command
     resumes the campaign.
     """
     from hearsay.harness.cli.running.campaign import CampaignOptions, run_campaign
@@ -282,8 +283,8 @@ def replay(
         str | None,
         typer.Option(
             metavar="SEEDS",
-            help="Range of seeds, A..B, or one seed: each decides how the run goes on after "
-            "--until. [default: 0..99]",
+            help="Range of seeds, A..B, or one seed; the run is continued from --until once "
+            "with each seed. [default: 0..99]",
         ),
     ] = None,
     jobs: JobsOption = 0,
@@ -315,7 +316,10 @@ def shrink(
     run: RunArgument = "latest-failed",
     anomaly: Annotated[
         str | None,
-        typer.Option(help="Anomaly to keep, as 'CHECKER: KIND'; default: the first in the run."),
+        typer.Option(
+            help="Anomaly that the shrunk run must still show, as 'CHECKER: KIND'; default: the"
+            " first in the run."
+        ),
     ] = None,
     seconds: Annotated[float, typer.Option(help="Stop after about this many CPU seconds.")] = 120.0,
     runs: Annotated[int, typer.Option(help="Stop after this many simulated runs.")] = 10_000,

@@ -57,7 +57,7 @@ class ExploreOptions:
 
 
 def run_explore(chosen: ExploreOptions) -> ExitCode:
-    """Try all schedules, or follow one; print what was found, and return the exit code."""
+    """Run the exhaustive search or replay one schedule; print the result, return the exit code."""
     console, scope = Terminal(), chosen.scope()
     if chosen.replay is not None:
         broken = _follow(console, scope, parsed(chosen.replay, scope.nodes))
@@ -87,8 +87,7 @@ def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored
         )
 
     console.print(
-        f"nodes: {scope.nodes}, terms: up to {scope.terms},"
-        f" entries of clients: up to {scope.entries}"
+        f"nodes: {scope.nodes}, terms: up to {scope.terms}, client writes: up to {scope.entries}"
     )
     with interrupted_once():
         try:
@@ -105,7 +104,7 @@ def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
     """
     seen = f"{explored.states:,} states, {explored.conversations:,} different message exchanges"
     if explored.complete:
-        note = f"complete search: {seen}; no state needs more than {explored.steps} steps"
+        note = f"complete search: {seen}; all states reached within {explored.steps} steps"
         return Valid(Observations(used=explored.states, what="states"), note)
     cause = Cause.MEMORY_LIMIT if is_full else Cause.TIME_LIMIT
     return Inconclusive(cause, f"complete only up to {counted(explored.steps, 'step')}: {seen}")

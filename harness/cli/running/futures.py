@@ -69,7 +69,7 @@ def _plan(run: RunDirectory, until_s: float, console: Terminal) -> Plan:
     if run.read_record().world is None:
         command = f"hearsay replay {run.path.name} --simulated"
         raise BadInput(
-            f"--until: {run.path} is a live run, and only a simulated one can go on differently;"
+            f"--until: {run.path} is a live run, and only simulated runs can branch into futures;"
             f" '{command}' makes a similar simulated run"
         )
     plan = read_plan(run)

@@ -42,8 +42,8 @@ def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated:
         plan = plan_from_live_run(first, record)
         code, again = _simulated(plan, runs, command, arguments, console)
         console.print(
-            f"This simulated run is close to {first.path.name}, but not the same."
-            f" 'hearsay replay {again.path.name}' repeats it exactly."
+            f"This simulation only approximates the live run {first.path.name}."
+            f" 'hearsay replay {again.path.name}' repeats the simulation exactly."
         )
         return code
     if simulated:

@@ -133,7 +133,8 @@ def run_one(
 ) -> MadeRun:
     """Make and judge one live run with the faults of ``schedule``.
 
-    If ``quiet``, print only the result.  The ``explorer`` learns from the run.
+    If ``quiet``, print only the result.  ``explorer``, if given, is shown the finished run, so that
+    it can choose the next seed.
     """
     system, config = prepare(config, schedule)
     clock, meanwhile = RunClock(), Terminal(quiet=True) if quiet else console

@@ -80,8 +80,8 @@ class SimulateOptions:
     def command(self, seed: int) -> str:
         """Return the command that repeats exactly the run of ``seed``.
 
-        ``--explore coverage`` makes the plan of a seed depend on all runs before it, so the whole
-        search has to be repeated up to there.
+        ``--explore coverage`` makes the plan of a seed depend on all runs before it. The command
+        then repeats the earlier seeds, too.
         """
         learns = explorer_of(self.explore).generation is not None
         first = self.range()[0] if learns else seed
@@ -159,8 +159,8 @@ class SeedTotals:
     def discoveries(self) -> tuple[int, int]:
         """Measure whether more seeds still find new abstract states.
 
-        Take the highest 10% of the seeds. Return their number, and the number of states that they
-        visited but no lower seed did.
+        Take the highest 10% of the seeds. Return how many seeds these are, and how many states they
+        visited that no lower seed did.
         """
         last = sorted(self.seeds)[-max(1, len(self.seeds) // 10) :]
         return len(last), sum(seed >= last[0] for seed in self.first.values())
@@ -296,12 +296,12 @@ def _say_failure(console: Console, judged: JudgedSeed) -> None:
 
 
 def _say_proof(console: Console, judged: JudgedSeed, tally: SeedTotals) -> None:
-    """Print the first violation of an invalid seed on one screen, as ``hearsay run`` does."""
+    """Print the first violation in a seed's invalid run, cut to one screen like ``hearsay run``."""
     assert judged.run is not None, "invalid runs are always stored"
     run, width = RunDirectory(Path(judged.run)), screen_width(console)
     verdicts, history = read_verdicts(run.verdict), history_of(read_journal(run.journal))
     which = f"{tally.verdicts['invalid']:,} of {counted(len(tally.seeds), 'seed')} invalid"
-    said = in_rows(f"{which}, first seed {judged.seed}: {judged.sentence}", 4, width)
+    said = in_rows(f"{which}; the first is seed {judged.seed}: {judged.sentence}", 4, width)
     last = [f"report  {run.report}", f"repeat  {judged.command}"]
     left, others = SCREEN_ROWS - rows_of([said, *last], width), f"hearsay explain {run.path}"
     console.print(said, style=f"bold {COLOURS[judged.verdict]}")
@@ -325,6 +325,6 @@ def _say_tally(console: Console, tally: SeedTotals, clock: RunClock) -> None:
     if tally.seeds:
         last, new = tally.discoveries()
         console.print(
-            f"{len(tally.first):,} abstract states of the cluster visited; the last"
+            f"{len(tally.first):,} abstract states were visited; the last"
             f" {counted(last, 'seed')} found {new:,} new ones"
         )

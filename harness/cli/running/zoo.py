@@ -1,4 +1,4 @@
-"""``hearsay zoo``: switch on every known bug in turn, and measure what it takes to find it."""
+"""``hearsay zoo``: switch on every known bug in turn, and count the runs needed to find it."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class ZooOptions:
     live: bool = False
 
     def check(self) -> None:
-        """Raise ``BadInput`` if an option is wrong or would change nothing."""
+        """Raise ``BadInput`` if an option is wrong or would have no effect."""
         for bug in self.bugs:
             if bug not in CATALOGUE and bug != CORRECT:
                 raise BadInput(not_a_bug(bug, CATALOGUE))
@@ -152,7 +152,7 @@ def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
 def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
     """Shrink the runs that caught a bug, and save the shortest in the ``--golden`` directory.
 
-    If a run is already saved there and still fails, only a shorter run replaces it.
+    If a run is already saved there and still fails, only a run with fewer steps replaces it.
     """
     assert chosen.golden is not None
     path = chosen.golden / f"{row.bug}.json"

@@ -40,8 +40,8 @@ def hunt_live(
     """Hunt each bug in at most ``runs_max`` live runs, and print a table.
 
     Return the rows of the table and an exit code. The code is ``INVALID`` if a hunt missed its bug
-    or correct nodes raised a false alarm, and ``VALID`` otherwise. Bugs that need a simulated run
-    are not hunted. Raises the same errors as ``run_live``.
+    or a control run without any bug was judged invalid, and ``VALID`` otherwise. Bugs that need a
+    simulated run are not hunted. Raises the same errors as ``run_live``.
     """
     rows: list[LiveRow] = []
     for bug in bugs:

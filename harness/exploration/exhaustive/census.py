@@ -17,10 +17,10 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Report, Res
 
 
 class CensusNode(NamedTuple):
-    """A node's state between two search steps; all fields but ``heard`` are as in ``Rest``.
+    """A node's state between two steps of the exhaustive search: like ``Rest``, plus ``heard``.
 
-    ``heard`` has a pair for each leader that has heard from this node: the leader's term, and the
-    latest ``Report`` that the leader received from this node.
+    ``heard`` says what leaders know about this node. It has one pair per leader, deposed ones
+    included: the leader's term, and the term and log position that this node last sent to it.
     """
 
     term: int = 0
@@ -49,7 +49,7 @@ def rests_of(members: Sequence[CensusNode], group: Sequence[Number]) -> tuple[Re
 def with_rests(
     members: Sequence[CensusNode], group: Sequence[Number], rests: Sequence[Rest]
 ) -> list[CensusNode]:
-    """Return the cluster ``members`` after a search step has changed some of its nodes.
+    """Return the states of all nodes after a search step; ``members`` has those before it.
 
     Node number ``group[i]`` gets the new state ``rests[i]``. This is the inverse of ``rests_of``.
     """
@@ -74,7 +74,7 @@ def simplified(members: Sequence[CensusNode]) -> list[CensusNode]:
 
     1. A candidate that can no longer get enough votes counts as a follower.
     2. ``voted`` is cleared in a term that has no candidate and can get none, since nobody will ask
-       for that vote. It is also cleared for leaders and candidates, whose role implies it.
+       for that vote. It is also cleared for leaders and candidates, who have always voted.
     """
     members = [
         member._replace(stands=False) if member.stands and not _may_win(member, members) else member
@@ -104,5 +104,5 @@ def _may_win(candidate: CensusNode, members: Sequence[CensusNode]) -> bool:
 
 
 def _order(members: Sequence[CensusNode], group: Sequence[Number]) -> list[Number]:
-    """Return all nodes, those of ``group`` first."""
+    """Return the numbers of all nodes, starting with those in ``group``."""
     return [*group, *(node for node in range(len(members)) if node not in group)]

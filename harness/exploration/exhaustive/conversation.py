@@ -1,6 +1,6 @@
 """Conversations: something happens to one node, which sets off a chain of messages.
 
-One step of an exploration is a conversation, which may be cut short after any message.
+Each step of the exhaustive search is one conversation, which may be cut short after any message.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class Opening(Enum):
     """The event at one node that starts a search step (a ``Conversation``) by causing messages."""
 
     TIME_OUT = "timeout"
-    """The node times out: it has not heard from a leader or, if it leads, from a majority."""
+    """The node times out: a follower has heard from no leader, or a leader from no majority."""
     VOTE = "vote"
     """The node became a candidate in an earlier step, and its delayed vote requests now arrive."""
     CALL = "call"
@@ -37,7 +37,7 @@ class Conversation:
         opening: The event. It happens to the first node in ``members``.
         members: The nodes that take part. Messages to other nodes are lost.
         lost: The numbers of the messages that are lost; messages are numbered as they are sent.
-        end: The number of the last message that arrives.
+        end: The step is cut off after the message with this number has arrived.
     """
 
     opening: Opening
@@ -52,7 +52,7 @@ class ConversationEnd(NamedTuple):
     Attributes:
         rests: The new state of each of these nodes.
         committed: The longest log that any of them considers committed.
-        read: The log prefix that a client's read reflected; ``None`` if no read was answered.
+        read: The log prefix that a client's read saw; ``None`` if no read was answered.
         broken: The name of a broken per-node rule, such as one vote per term; "" if none.
     """
 
@@ -102,12 +102,13 @@ def endings(
 def converse(
     members: Sequence[Participant], opening: Opening, lost: frozenset[int]
 ) -> Iterator[tuple[int, bool]]:
-    """Deliver messages among ``members``; yield once at the start, and after each delivery.
+    """Apply the event ``opening`` to the first node, and deliver the resulting messages one by one.
 
-    Messages arrive in the order in which they were sent, except those numbered in ``lost``. Each
-    item is ``(number, is_race)``. ``number`` identifies the delivered message (0 at the start).
-    ``is_race`` is true for a reply that a later message on the same link could have overtaken. To
-    let that later message arrive first, call this function again with ``number`` in ``lost``.
+    Messages are numbered from 1 and arrive in that order; those whose numbers are in ``lost`` are
+    dropped. Yield ``(0, False)`` first, then ``(number, is_race)`` after each delivery.
+
+    ``is_race`` is true if the message was a reply, and another message is queued behind it on the
+    same link. The caller can then explore the other message arriving first, by dropping the reply.
     """
     speaker = members[0]
     match opening:

@@ -42,7 +42,7 @@ def _holds(log: Log, prefix: Log) -> bool:
 
 
 def _match(one: Log, other: Log) -> bool:
-    """Return whether two logs agree up to the last index at which their terms are equal."""
+    """Check log matching: if two logs have the same term at an index, they agree up to there."""
     for index in range(min(len(one), len(other)), 0, -1):
         if one[index - 1].term == other[index - 1].term:
             return one[:index] == other[:index]

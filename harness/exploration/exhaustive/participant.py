@@ -52,12 +52,12 @@ from hearsay.system_under_test.names import MS, Nanos
 MOMENT: Final = Nanos(MS)
 """The time by which a node's clock advances per event.
 
-It is longer than the request timeout in ``CONFIG``, but far shorter than any election timeout.
+It is long enough for pending requests to time out, but far too short to start an election.
 """
 SILENCE: Final = Nanos(10_000_000 * MS)
-"""After this much time, no peer counts as recently heard, and all lease promises have expired."""
+"""A clock advance that makes a node forget whom it heard recently, and ends its lease promises."""
 PATIENCE: Final = Nanos(SILENCE * SILENCE)
-"""The time after which every election timeout is over."""
+"""A clock advance that exceeds every possible election timeout."""
 
 CONFIG: Final = NodeConfig(
     id=name_of(0),
@@ -73,10 +73,10 @@ CONFIG: Final = NodeConfig(
     suspicion_intervals=2 * PATIENCE,
 )
 _RNG: Final = random.Random(0)
-"""The nodes' random generator, which draws only election timeouts.
+"""The random generator from which nodes draw their election timeouts.
 
-The values do not affect the search. In practice, advancing a clock by ``SILENCE`` never reaches the
-timeout, and advancing it by ``PATIENCE`` always does.
+The values drawn do not matter: the search decides when a node times out, by advancing its clock
+past the longest possible timeout. All other advances are tiny by comparison.
 """
 
 
@@ -160,7 +160,7 @@ class Participant:
         self._wake()
 
     def be_silent(self) -> None:
-        """Advance the clock until the node has heard no peer recently and is bound by no lease."""
+        """Advance the clock so far that no peer counts as recently heard, and no lease holds."""
         self._now, self._rest = Nanos(self._now + SILENCE), None
 
     def write(self) -> None:
@@ -209,9 +209,9 @@ class Participant:
         return tuple(reports)
 
     def broken_rule(self, *, crashes: bool) -> str:
-        """Return the name of the first per-node rule that this node broke, or "" if it broke none.
+        """Return the first rule that this node broke, such as "one vote a term"; "" if none.
 
-        If ``crashes`` is set, also check that the node's storage reads back what was written.
+        If ``crashes`` is set, also check that a restart would read back what the node has written.
         """
         if crashes and self._storage is not None:
             held = self._storage.load()
@@ -220,9 +220,10 @@ class Participant:
         return self._broken
 
     def _rise_again(self, rest: Rest) -> None:
-        """Make the freshly started node the candidate or leader that ``rest`` describes.
+        """Restore the node's role as candidate or leader from the saved state ``rest``.
 
-        Replay its election, the writes of its term, and the log positions that peers sent it.
+        A node always starts as a follower. So feed it made-up messages that repeat its election,
+        the writes of its term, and the log positions that its peers had reported.
         """
         nodes = len(self._kind.configs)
         voters = [peer for peer in range(nodes) if peer != self.node][: nodes // 2]

@@ -25,7 +25,8 @@ Number: TypeAlias = int
 LIFE: Final = Incarnation(2)
 """The incarnation (number of starts) that is on a node's disk when a search step begins.
 
-It is higher than the one in the gossip that a rebuilt leader is fed, so real gossip is newer.
+To restore a leader's saved state, the search feeds it made-up messages from its peers, marked as
+incarnation 1. This number is higher, so the messages that the peers really send count as newer.
 """
 
 
@@ -46,7 +47,7 @@ Log: TypeAlias = tuple[Slot, ...]
 class Report(NamedTuple):
     """The term and the last log position that a node has most recently reported to a leader.
 
-    ``last`` is ``ORIGIN`` if the leader does not count the position toward committing entries.
+    If the leader does not count the report toward commits, ``last`` is ``ORIGIN`` (an empty log).
     """
 
     term: int
@@ -54,7 +55,7 @@ class Report(NamedTuple):
 
 
 class Rest(NamedTuple):
-    """A node's state at rest, between two steps of the exhaustive search.
+    """A node's saved state between two steps of the exhaustive search.
 
     Attributes:
         voted: True if the node has voted in ``term``. There is no need to know for whom, because no

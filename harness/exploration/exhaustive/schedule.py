@@ -1,8 +1,7 @@
 """Format and parse the schedules of the exhaustive search, and replay them to confirm them.
 
-The search rebuilds its nodes for every step. A replay keeps one cluster throughout, as directed
-schedules do, and checks its traces and answers. So independent code confirms each finding of the
-search.
+A replay is an independent check of what the search found. The search rebuilds its nodes for every
+step; a replay keeps one cluster throughout, and checks its traces and answers.
 """
 
 from __future__ import annotations
@@ -71,12 +70,12 @@ def _parsed_step(text: str, nodes: int) -> Conversation:
 
 
 def told(step: Conversation) -> str:
-    """Return a heading for ``step``."""
+    """Describe one step of a schedule in words, such as "a client sends a write to n0"."""
     first, *others = map(name_of, step.members)
     company = " and ".join(others)
     match step.opening:
         case Opening.TIME_OUT if company:
-            return f"{first} hears no leader for a long time, and can reach {company}"
+            return f"{first} hears from no leader for a long time, and can reach {company}"
         case Opening.TIME_OUT:
             return f"{first} leads, and hears from nobody for a long time"
         case Opening.VOTE:
@@ -134,9 +133,9 @@ class Stage(JudgedWorld):
         self._lines, self._heading, self.in_flight = [], "", in_flight
 
     def _restart(self, members: Sequence[Actor]) -> None:
-        """Restart those of ``members`` that do not lead, and let their lease promises expire.
+        """Restart the non-leaders among ``members``, and advance their clocks past any lease.
 
-        This mimics the search, which rebuilds such nodes from their disks at every step.
+        This mimics the exhaustive search, which rebuilds such nodes from their disks at every step.
         """
         for member in members:
             if member.host is not None and member.host.node.status.role != Role.LEADER.value:
@@ -186,7 +185,7 @@ class Stage(JudgedWorld):
             self._deliver(message)
 
     def _may_come_late(self, message: Message) -> bool:
-        """Return whether ``message`` is a vote request of a candidacy that is still going on."""
+        """Return whether ``message`` requests a vote, and its sender is still in that election."""
         sender = self.actors[message.source].host
         return (
             isinstance(message.body, RequestVote)
@@ -199,7 +198,7 @@ class Stage(JudgedWorld):
     def _judge_state(self) -> None:
         """Record any invariant that the nodes' current terms, roles and logs break.
 
-        The trace checkers alone might notice the violation only after the schedule has ended.
+        The trace checkers alone could miss it, because the schedule may end before it has effects.
         """
         members = []
         for actor in self.actors.values():

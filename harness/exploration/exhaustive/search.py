@@ -35,8 +35,7 @@ class Scope:
     """The bounds of a search, which determine the schedules that it tries.
 
     Attributes:
-        entries: Clients write only while all logs together hold fewer distinct client entries than
-            this.
+        entries: Clients stop writing once the logs together hold this many distinct client entries.
         terms: The highest term in which an election may be held.
         crashes: If true, check that a restarted node would read back what it has written.
         mutant: The bug that all nodes have.
@@ -133,7 +132,7 @@ class Search:
         return replace(self._explored(steps - 1), complete=True)
 
     def state_of(self, members: Sequence[CensusNode], committed: Log) -> State:
-        """Return a cluster's ``State``, which omits node names and details without effect."""
+        """Encode a cluster as a ``State``, dropping node names and whatever cannot matter later."""
         numbers = []
         for member in simplified(members):
             number = self._number(member)
@@ -155,9 +154,9 @@ class Search:
     def _way_to(self, state: State, last: State, broken: str) -> tuple[Conversation, ...]:
         """Return a schedule that leads from the initial state to ``state``, and then to ``last``.
 
-        A schedule names nodes, but a ``State`` does not.  So start again from the initial cluster,
-        and look for a step to each next state on the path. The last step breaks the rule
-        ``broken``, and none before it breaks any.
+        The search stores only the chain of states, without node names or the steps between them. To
+        recover the steps, start from the initial cluster, and each time try all steps until one
+        gives the next state. Only the last step breaks a rule, namely ``broken``.
         """
         way = [(last, broken)]
         at: State | None = state
@@ -182,8 +181,8 @@ class Search:
     def _steps(self, members: Sequence[CensusNode], committed: Log) -> Iterator[Transition]:
         """Yield every step that the search can take from the cluster state ``members``.
 
-        A step involves only some nodes. If two choices of nodes are in identical states, only the
-        first is tried.
+        Symmetric steps are skipped. For example, if n1 and n2 are in the same state, a heartbeat
+        from n0 to n1 is tried, but not one from n0 to n2.
         """
         known = set()
         for opening, group in self._groups(members, committed):
@@ -241,5 +240,5 @@ class Search:
 
 
 def _lacks(read: Log, committed: Log) -> bool:
-    """Return whether the log prefix ``read`` lacks a client write that is in ``committed``."""
+    """Return whether a read missed a committed client write; ``read`` is the log that it saw."""
     return any(slot.requested for slot in committed[len(read) :])

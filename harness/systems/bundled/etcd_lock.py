@@ -1,9 +1,9 @@
 """etcd's lock, used as the only protection of the data that clients read and write.
 
 A client takes the lock, reads, works, writes, and gives the lock back.  The lock's lease expires
-after two seconds, so somebody else can get the lock while the client is still working: --workload
-set-full --faults pause shows what is lost then.  The setting fenced=yes makes etcd refuse the write
-of a client that has lost its lock.
+after two seconds, so somebody else can get the lock while the client is still working.  To see the
+lost writes, run with --workload set-full --faults pause.  The setting fenced=yes makes etcd refuse
+the write of a client that has lost its lock.
 """
 
 from time import sleep

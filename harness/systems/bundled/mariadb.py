@@ -80,7 +80,7 @@ class MariaDB(System):
 
     def command(self, node: Node) -> list[str]:
         if len(node.members) > 1:
-            raise ValueError("each node would be a database of its own: use --nodes 1")
+            raise ValueError("this system sets up no replication between nodes: use --nodes 1")
         data, schema = node.directory / "data", node.directory / "schema.sql"
         schema.write_text(SCHEMA)
         install = find_program("mariadb-install-db", package="mariadb-server")

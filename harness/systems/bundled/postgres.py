@@ -3,8 +3,8 @@
     hearsay run --system postgres --faults kill
 
 The first of several nodes is the primary, and the others follow it.  Workloads may use reads,
-writes and transactions.  Repeatable read is snapshot isolation here, so it allows write skew:
---consistency-model serializable shows it.
+writes and transactions.  Repeatable read is snapshot isolation here, so it allows write skew,
+which --consistency-model serializable reports.
 
 The setting reads=replica lets replicas execute read-only transactions.  Replicas are
 behind the primary, so their answers may be stale.

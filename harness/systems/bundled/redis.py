@@ -127,7 +127,7 @@ class RedisWithSentinel(System):
         return None
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
-        """Return ``None`` once all nodes follow one master and all Sentinels know each other."""
+        """Say what is amiss, until all nodes follow one master and Sentinels know each other."""
         roles = {node.name: redis.Redis(port=node.port()).info("replication") for node in nodes}
         masters = [name for name, role in roles.items() if role["role"] == "master"]
         if len(masters) != 1:
@@ -139,7 +139,7 @@ class RedisWithSentinel(System):
             sentinel: Any = redis.Redis(port=node.port("sentinel"))
             known = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
             if len(known) < len(nodes) - 1:
-                return f"the Sentinel of {node.name} knows {len(known)} others"
+                return f"the Sentinel of {node.name} knows only {len(known)} other Sentinels"
         return None
 
 

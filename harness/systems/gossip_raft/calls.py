@@ -15,7 +15,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import EXCHANGE
 
 
 class ExchangeCalls:
-    """The codec of gossip-Raft's calls; implements ``nemesis.proxy.messages.Multiplexed``."""
+    """The codec of gossip-Raft's RPCs; implements ``nemesis.proxy.messages.Multiplexed``."""
 
     def carries(self, method: str) -> bool:
         return method == EXCHANGE

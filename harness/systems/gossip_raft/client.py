@@ -14,7 +14,7 @@ from hearsay.workloads.client import outcome_of
 class SessionClient:
     """A client that translates calls into requests of one session, and replies into outcomes.
 
-    The argument ``reads`` sets the consistency level of read requests, unless the workload itself
+    Read requests use the consistency level given as ``reads``, unless the workload itself
     asks for a level weaker than linearizable.
     """
 

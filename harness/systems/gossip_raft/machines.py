@@ -106,7 +106,7 @@ class MachineFaults:
         return self._processes.nodes[node].spec.directory
 
     async def _obstacle(self, node: NodeId, *, stays: bool) -> str | None:
-        """Return why ``node`` must not lose its disk or its membership; ``None`` if it may.
+        """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.
 
         No cluster survives the loss of a majority. Pass ``stays=True`` if the node would only lose
         its disk, and ``False`` if it would be removed from the cluster.

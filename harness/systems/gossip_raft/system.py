@@ -205,8 +205,8 @@ class LiveSystem(Proxied, MachineFaults):
     async def _administer(self, request: Administration, success: str) -> Evidence:
         """Send ``request`` directly to the leader; report the text ``success`` if it succeeds.
 
-        A request to add a node carries that node's direct address. This does not let nodes bypass
-        the proxies, because the peer addresses in their own configuration take precedence.
+        A request to add a node carries that node's real address, not its proxy's. The other nodes
+        still use the proxy, because the peer addresses in their configuration take precedence.
         """
         async with Administrator(self._addresses, self._cluster, self._security) as administrator:
             try:

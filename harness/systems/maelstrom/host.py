@@ -2,7 +2,7 @@
 
     python -m hearsay.harness.systems.maelstrom.host --plan JSON
 
-This process listens on the node's port, in the node's place.  It sends each message over TCP, to
+This process, the node's host, listens on the node's port.  It sends each message over TCP, to
 the harness's proxy for that link, so the node can be partitioned like any other server:
 
     n0 -> stdout -> host of n0 ~~ proxy of n0 to n1 ~~> host of n1 -> stdin -> n1
@@ -54,11 +54,11 @@ class NodeLaunch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeFailed(Exception):
-    """The node does not speak the protocol."""
+    """The node does not follow Maelstrom's protocol."""
 
 
 class Way:
-    """The connection to one receiver.  It is opened on demand, and reopened after it breaks."""
+    """The TCP connection to one recipient of messages; opened on demand, reopened if it breaks."""
 
     def __init__(self, address: str, hear: Callable[[bytes], Awaitable[None]]) -> None:
         """Prepare to connect to ``address``; each line received from there goes to ``hear``."""
@@ -112,7 +112,7 @@ class MaelstromHost:
                 raise NodeFailed(late) from None
 
     async def hear(self, line: bytes) -> None:
-        """Write one message to the node's stdin."""
+        """Hand an incoming message to the node, through its stdin."""
         assert self._process.stdin is not None
         with suppress(ConnectionError):  # The node has ended, which ``carry`` notices.
             self._process.stdin.write(line)
@@ -131,7 +131,7 @@ class MaelstromHost:
         writer.close()
 
     async def carry(self) -> None:
-        """Deliver each line that the node prints; raise ``NodeFailed`` if one is malformed."""
+        """Send each line that the node prints to its "dest"; raise ``NodeFailed`` if malformed."""
         assert self._process.stdout is not None
         while line := await self._process.stdout.readline():
             try:
@@ -150,7 +150,7 @@ class MaelstromHost:
 
 
 def pass_on(line: bytes, writer: asyncio.StreamWriter) -> None:
-    """Send ``line``, or drop it if the receiver is too far behind."""
+    """Send ``line``, or drop it if too much earlier data is still waiting to be sent."""
     if writer.transport.get_write_buffer_size() < UNSENT_MAX:
         writer.write(line)
 

@@ -36,8 +36,8 @@ class MaelstromNetwork:
         """Return the command that runs ``program`` as ``node``, for ``System.command``.
 
         The node then listens on ``node.port()``, where ``MaelstromClient`` sends it requests.
-        Whenever it starts, it has to answer ``init`` first, and ``topology`` if the workload is
-        broadcast.
+        At each start, the program is sent ``init`` (and ``topology``, for the broadcast workload),
+        and must answer.
 
         Args:
             node: The node.
@@ -61,7 +61,7 @@ class MaelstromNetwork:
         return [sys.executable, "-m", HOST, "--plan", msgspec.json.encode(plan).decode()]
 
     def close(self) -> None:
-        """Stop the services."""
+        """Stop the server of Maelstrom's built-in services, such as ``lin-kv``."""
         self._server.shutdown()
         self._server.server_close()
 

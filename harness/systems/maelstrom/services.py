@@ -1,6 +1,6 @@
 """The services that Maelstrom offers to nodes: key-value stores of three kinds, and a clock.
 
-Each is as weak as its promise allows, so that nodes that rely on more are caught.
+Each behaves as badly as its guarantee allows, to catch nodes that assume a stronger guarantee.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NOT_AS_EXPECTED: Final = 22
 REPLICAS: Final = 5
 """The number of replicas of ``lww-kv``."""
 CLOCKS_APART: Final = 5
-"""The largest clock skew between replicas of ``lww-kv``, whose clocks tick once per write."""
+"""The largest clock skew between replicas of ``lww-kv``, in ticks; a clock ticks once per write."""
 STATES_MAX: Final = 32
 """The number of recent versions that ``seq-kv`` keeps for stale reads."""
 

@@ -1,1 +1,1 @@
-"""Run systems that users describe, and keep the harness safe from their code."""
+"""Run a user's own ``System``, and keep the harness safe from the user's code."""

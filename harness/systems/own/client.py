@@ -34,7 +34,7 @@ _NOT_TEXTS: Final = (bytes, bytearray, Decimal)
 
 
 class GuardedClient:
-    """A user's client of one node, which connects at its first call.
+    """Wraps a user's client for one node, and connects it at the first call.
 
     If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.
     """
@@ -52,7 +52,7 @@ class GuardedClient:
 
     @property
     def asked(self) -> str:
-        """Return the node that got the last call: ``Client.asked`` if set, else our own node."""
+        """Return the node that got the last call: ``Client.asked``, or else the connected node."""
         # A static lookup runs no code of the user, which could block.
         named = getattr_static(self._latest, "asked", None)
         return named if isinstance(named, str) and named in self._node.members else self._node.name
@@ -117,7 +117,7 @@ class GuardedClient:
 
 
 class RoutedClient:
-    """The client of one process: it routes each call to a node, with one connection per node."""
+    """The client of one Jepsen process: it routes calls to nodes, with a connection to each."""
 
     def __init__(
         self,
@@ -183,7 +183,7 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
     if isinstance(call, CompareAndSet) and isinstance(outcome.values[0], bool):
         raise TypeError(
             f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
-            " there, or Failed(...) if it was not replaced and you do not know it"
+            " there, or Failed(...) if nothing was replaced and the old value is unknown"
         )
     for value in () if isinstance(call, GenerateId) else outcome.values:
         for scalar in value if isinstance(value, tuple) else (value,):
@@ -191,6 +191,6 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
             if is_text or (isinstance(scalar, float) and scalar.is_integer()):
                 # Clients write only integers: "5" or 5.0 would look like a value that nobody wrote.
                 raise TypeError(
-                    f"{answer!r} has a number of the wrong type: convert it, as in int({scalar!r})"
+                    f"{answer!r} has a number that is not an int: convert it, as in int({scalar!r})"
                 )
     return outcome

@@ -38,7 +38,7 @@ _MEANS: Final[Mapping[type, tuple[str, ...]]] = {
     Pausable: ("pause", "resume"),
     Partitionable: (),
 }
-"""The ``System`` methods that each capability needs if Hearsay does not run the nodes."""
+"""The ``System`` methods that each group of faults needs if Hearsay does not run the nodes."""
 
 
 def prepare(
@@ -52,8 +52,8 @@ def prepare(
         given: The system, if it is already loaded.
 
     Returns:
-        The system (``None`` for Hearsay's own cluster), and the options of the run, which now say
-        what the system promises.
+        The system (``None`` for Hearsay's own cluster), and the options of the run, which now
+        include the system's consistency guarantee.
 
     Raises:
         BadInput: The system cannot be loaded, is incomplete, or does not support a planned fault;
@@ -96,7 +96,7 @@ def load_system(where: str) -> System:
         place, name = where, DEFAULT_NAME
     found = getattr(_module(place), name, None)
     if found is None:
-        raise BadInput(f"--system: {place} has no {name!r}; give your System that name")
+        raise BadInput(f"--system: {place} has no {name!r}; assign your System to that variable")
     if not isinstance(found, System):
         raise BadInput(f"--system: {name!r} in {place} is not a System")
     return found
@@ -145,7 +145,7 @@ def _require_complete(system: System) -> None:
                 ' needs a comma: ("one",)'
             )
     if not system.ports:
-        raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of names")
+        raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
     if any(map(_is_outside, system.files)):
         raise BadInput(
             f"--system: {name}.files is {system.files!r}, not a tuple of globs such as"
@@ -155,7 +155,9 @@ def _require_complete(system: System) -> None:
         try:
             re.compile(pattern)
         except (re.error, TypeError) as error:
-            raise BadInput(f"--system: log_alarms of {name}: {pattern!r}: {error}") from error
+            raise BadInput(
+                f"--system: {name}.log_alarms: {pattern!r} is not a regular expression: {error}"
+            ) from error
 
 
 def _is_outside(glob: str) -> bool:

@@ -1,4 +1,4 @@
-"""Recognize a broken client by its first calls, so that a run with it can end immediately."""
+"""Detect a user's client whose first calls all hit bugs in its code, to end the run early."""
 
 from __future__ import annotations
 

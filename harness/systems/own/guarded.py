@@ -1,7 +1,7 @@
 """Guard the harness against the code of a user's ``System``.
 
-Every call into that code has a time limit.  If the code itself is wrong, ``GuardedSystem.wrong``
-says how, and the live run ends.
+Every call into that code has a time limit. A bug in that code, as opposed to one in the system
+under test, is described in ``GuardedSystem.wrong`` and ends the live run.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class GuardedSystem:
     Attributes:
         system: The system itself.
         wrong: A description of the first bug found in the user's code; ``None`` until then.
-        on_wrong: A callback that gets ``wrong`` as soon as it is set.
+        on_wrong: A callback that gets this description as soon as the bug is found.
         has_answered: True if any call of any client has ended with ``Ok``.
     """
 
@@ -71,9 +71,10 @@ class GuardedSystem:
             self.blame(f"your code did not stop when the run ended; it is at {where}")
 
     def check(self) -> None:
-        """Raise ``UserCodeFailed`` if ``blame`` has recorded a bug and no call was answered.
+        """Raise ``UserCodeFailed`` if a bug was found in the user's Python code.
 
-        If any call was answered, the history is worth checking, so the bug is reported later.
+        Do not raise once a client call has succeeded. There is then a history worth checking, and
+        the bug is reported later.
         """
         if self.wrong is not None and not self.has_answered:
             raise UserCodeFailed(self.wrong)
@@ -208,14 +209,14 @@ class GuardedSystem:
         return await self._loop.run(_awaited, answer) if inspect.isawaitable(answer) else answer
 
     def ended(self, outcome: Outcome, mistake: str | None = None) -> None:
-        """Record a call's outcome; ``mistake`` describes a bug in the client, or is ``None``."""
+        """Note a call's outcome, to detect a broken client; ``mistake`` is its bug, if any."""
         self.has_answered |= isinstance(outcome, Ok)
         self._first.ended(mistake)
         if (problem := self._first.problem()) is not None:
             self.blame(problem)
 
     def blame(self, problem: str) -> None:
-        """Record a bug in the user's code and tell ``on_wrong``; ignore all bugs but the first."""
+        """Record the first bug in the user's code, and pass it to the callback ``on_wrong``."""
         if self.wrong is None:
             self.wrong = f"--system: {problem}"
             if self.on_wrong is not None:
@@ -231,7 +232,7 @@ class GuardedSystem:
             raise Raised(late, defined_at(function)) from error
 
     async def _must(self, method: Callable[..., Any], given: object, *, seconds: float) -> Any:
-        """Run a method that the run depends on; raise ``UserCodeFailed`` if it fails."""
+        """Return ``method(given)``; if this user's method fails, raise ``UserCodeFailed``."""
         try:
             return await self._within(seconds, method, given)
         except Raised as error:
@@ -242,7 +243,7 @@ class GuardedSystem:
 
         Raises:
             _NotReached: The method raised an error of the network or of its client library.
-            UserCodeFailed: The method timed out or has a bug. ``self.blame`` also records a bug.
+            UserCodeFailed: The method timed out or has a bug. A bug is also kept in ``wrong``.
         """
         name = f"{question.__name__}()"
         try:

@@ -4,7 +4,7 @@
         --parent PID --command JSON [--user NAME]
 
 This process itself becomes the program (``exec``), so that its process ID is the program's.  The
-guard is a process outside the program's tree.  It reports on stdout when the port accepts
+guard is a process outside the program's tree.  The guard reports on stdout when the port accepts
 connections.  When the program or the harness ends, it kills every process that the program has
 started, whatever session, parent or user that process has by then.  The guard then exits and so
 closes stdout, which signals that no process of the node is left.

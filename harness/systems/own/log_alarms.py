@@ -41,11 +41,14 @@ class LogWatch:
         self._reported: set[tuple[str, str]] = set()
 
     def skip(self, node: str) -> None:
-        """Ignore what ``node`` has logged since the last look."""
+        """Discard the unread lines of ``node``'s log, so that they raise no alarms."""
         self._new_lines(node, self._logs[node])
 
     def look(self, later: Collection[str] = ()) -> Iterator[Alarm]:
-        """Yield alarms for new matching lines; leave the logs of the nodes in ``later`` unread."""
+        """Yield an alarm for each new log line that matches a pattern, once per node and pattern.
+
+        The logs of the nodes listed in ``later`` are left for a later call.
+        """
         logs = ((node, log) for node, log in self._logs.items() if node not in later)
         for node, log in logs if self._patterns else ():
             for line in self._new_lines(node, log):

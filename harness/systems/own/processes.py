@@ -62,7 +62,7 @@ RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
 
 CLASH: Final = "libfaketime: Cannot recover"
-"""The error that libfaketime prints if a program reads the clock too early, as jemalloc does."""
+"""The error from libfaketime if the clock is read while it is still loading, as jemalloc does."""
 
 
 class OwnSystem(Proxied, Damaged):
@@ -96,7 +96,7 @@ class OwnSystem(Proxied, Damaged):
         """
         if contact is Contact.LEADER and not overrides(system, "leader"):
             raise BadInput(
-                f"--option clients=leader: {type(system).__name__} has no method leader()"
+                f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
         self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
         super().__init__(self.nodes, directory, system.files, rng, recorder)
@@ -107,7 +107,7 @@ class OwnSystem(Proxied, Damaged):
         self._contact = contact
         self._workload = workload
         self._services = tuple(system.ports)
-        self._hides_calls = "proxies cannot find single calls in your own system's traffic"
+        self._hides_calls = "this fault hits single RPCs, but proxies cannot parse your protocol"
         logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
         self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
         self._members: dict[NodeId, Member] = {}
@@ -246,7 +246,7 @@ class OwnSystem(Proxied, Damaged):
 
         Raises:
             ProcessFailed: A node does not start.
-            UnsupportedFault: A process ignores a library that a planned fault needs.
+            UnsupportedFault: A node did not load the LD_PRELOAD library that a fault needs.
         """
         await all_of(map(self._start, nodes))
         if self._is_set_up and len(self.nodes) == 1:
@@ -257,7 +257,7 @@ class OwnSystem(Proxied, Damaged):
             await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
 
     async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
-        """Raise ``UnsupportedFault`` if any of these nodes ignores the preloaded ``library``.
+        """Raise ``UnsupportedFault`` if LD_PRELOAD failed to load ``library`` into any node.
 
         The error's message begins with ``problem``, in which "{}" stands for the node.
         """
@@ -456,7 +456,7 @@ class OwnSystem(Proxied, Damaged):
         return f"{host}:{port}"
 
     async def _describe(self, name: NodeId) -> None:
-        """Create the ``Member`` for node ``name``, from the user's ``command`` or ``address``."""
+        """Ask the user's ``System`` how to run or reach a node; store that as a ``Member``."""
         node = self._planned(name)
         node.directory.mkdir(parents=True)
         process = None

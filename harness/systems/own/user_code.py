@@ -1,8 +1,7 @@
 """Run code that users wrote, which may raise anything, hang, or block its thread.
 
-Functions run in threads of their own (``in_time``, ``UserThread``), coroutines in an event loop
-apart from the harness's (``UserLoop``).  A thread that blocks forever is abandoned, and ends with
-the process.
+Functions run in threads of their own (``in_time``, ``UserThread``), coroutines in an event loop of
+their own (``UserLoop``).  A thread that blocks forever is abandoned, and ends with the process.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ _NOT_THEIRS: Final = (
 """Directories of code that the user did not write: Hearsay, Python and installed packages."""
 
 BUNDLED: Final = Path(__file__).parents[1] / "bundled"
-"""The directory of the bundled systems.  Error messages point to lines in it, as to user code."""
+"""The directory of the bundled systems.  Error messages treat its files as user code."""
 
 
 class UserCodeFailed(BadInput):
@@ -55,7 +54,7 @@ class UserCodeFailed(BadInput):
 
 
 class Raised(Exception):
-    """Wraps an exception from the user's code (``__cause__``); the message adds its location.
+    """Wraps an exception (``__cause__``) from the user's code, and says where it was raised.
 
     Attributes:
         said: The message without the location: the exception's type and text.
@@ -175,7 +174,7 @@ class UserLoop:
         return answer.value
 
     async def blocked(self) -> str:
-        """Wait until user code blocks the loop for ``BLOCKED_MAX_S``; return its file and line."""
+        """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
         while True:
             beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
             try:

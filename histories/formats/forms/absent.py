@@ -1,4 +1,4 @@
-"""Parse histories in which a read of nil means that the key was absent, not "value unknown"."""
+"""Parse histories in which a read of nil found no key.  Elsewhere, nil can mean "not recorded"."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hearsay.histories.formats.form import Form, Reading, Vocabulary
 
 @dataclass(frozen=True, slots=True)
 class NilIsAbsent:
-    """A wrapper around a form: a read of nil means that the key was absent, in any file format."""
+    """A wrapper that makes a form always take a read of nil to mean that the key was absent."""
 
     form: Form
 

@@ -1,4 +1,4 @@
-"""The form of a file whose kind of test is unknown, for commands that only display the history."""
+"""Parse a history without knowing its workload, for commands that only display it."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class AnyForm:
         return next((form for form in suited if _can_read(form, calls)), suited[1])
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        raise AssertionError("call suited_to first, and read with the form that it returns")
+        raise AssertionError("this form cannot read; use the one that suited_to() returns")
 
 
 def _can_read(form: Form, calls: Iterable[HistoryEntry]) -> bool:

@@ -21,7 +21,7 @@ class Objects:
 
     Attributes:
         keyed: True if each entry's value is a ``[key value]`` pair (Jepsen's independent keys).
-        nil_is_absent: See ``Form.suited_to``.
+        nil_is_absent: True if a read of nil means that the key was absent.
     """
 
     keyed: bool = False
@@ -42,8 +42,8 @@ class Objects:
     def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
         """Pair ``call`` with its outcome; return ``LeftOut`` if the operation cannot be used.
 
-        ``asked`` is the invocation's value without its key. ``answered`` is the completion, or
-        ``None`` if the file has none.
+        ``asked`` is the invocation's value (of a ``[key value]`` pair, only the value).
+        ``answered`` is the completion, or ``None`` if the file has none.
         """
         if answered is None or answered.type != "ok":
             return Exchange(call, unanswered(answered))
@@ -140,7 +140,7 @@ def integer(value: Data, entry: HistoryEntry) -> int:
 
 
 def in_words(value: Data) -> str:
-    """Return a key or an error as plain text: ``[:timeout 3]`` becomes the text timeout 3."""
+    """Return a value from a history file as plain text: ``[:timeout 3]`` becomes "timeout 3"."""
     match value:
         case None:
             return ""

@@ -17,8 +17,8 @@ from hearsay.histories.formats.forms.transactions import REGISTERS
 class Echoes(Objects):
     """The form of echo tests: the call ``:echo "a"`` must return ``"a"`` or ``{:echo "a"}``.
 
-    An echo becomes a transaction that writes its value and reads it back.  A file may also record
-    that transaction directly, as ``:txn``.
+    An echo is read as a transaction that writes its value and reads it back.  A file may also
+    record that transaction directly, as ``:txn``.
     """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"read", "write"}))

@@ -1,4 +1,4 @@
-"""Parse histories of eventually consistent systems, keeping only their final reads."""
+"""Parse histories of eventually consistent systems, dropping all reads but the final ones."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from hearsay.histories.formats.forms.base import in_edn, in_words, is_integer, s
 from hearsay.histories.formats.forms.transactions import STORE
 
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
-"""Calls that neither send nor poll.  ``assign`` and ``subscribe`` move a consumer."""
+"""Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +25,12 @@ class Logs:
 
     The first line is an invocation, the second its completion. The completion has each message as
     ``[offset message]``; an unknown offset is nil. A consumer polls each log from where it last
-    stopped. After an ``:assign``, the consumer keeps its positions only in the logs that were
+    stopped. After an ``:assign``, the consumer forgets its position in every log that was not
     assigned. After a ``:subscribe``, its positions may change at any time.
 
     Attributes:
-        starts: The offsets at which polls are expected to start, by the entry number of the
-            completion and then by log.
+        starts: ``starts[completion's entry number][log]`` is the offset at which that poll should
+            start.
     """
 
     starts: Mapping[int, Mapping[str, int]] = field(default_factory=dict)
@@ -110,7 +110,7 @@ def _steps(entry: HistoryEntry) -> list[list[Data]]:
     for step in known:
         if step[0] not in ("send", "poll") or (step[0] == "send" and len(step) != 3):
             raise Unreadable(
-                f"{in_edn(step)[:60]} is not a possible step; write [:send key message] or [:poll]",
+                f"{in_edn(step)[:60]} is not a possible step; use [:send key message] or [:poll]",
                 entry,
             )
     return known

@@ -17,7 +17,7 @@ from hearsay.histories.formats.forms.transactions import REGISTERS
 class Snapshots(Objects):
     """The base class for parsing histories in which one read returns many registers.
 
-    Entries of the function ``:txn`` are accepted too, as ordinary transactions on registers.
+    Entries with ``:f :txn`` are accepted too, as ordinary transactions on registers.
     """
 
     vocabulary: ClassVar = Vocabulary(
@@ -33,16 +33,16 @@ class Snapshots(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Presence(Snapshots):
-    """The form in which ``:write 3`` inserts a unique value, and ``:read`` returns all values.
+    """Parses histories where ``:write 3`` inserts a unique value, and ``:read`` returns them all.
 
     Each value becomes a register of its own, which holds 1 once the value is inserted, and nil
     before. A read becomes a snapshot of all these registers.
     """
 
     written: dict[str, dict[str, None]] = field(default_factory=dict)
-    """Maps each key to the names of its registers, in order of first appearance.
+    """The values seen at each key, as register names: the value 3 at key k is named "k.3".
 
-    Each value has one register: "k.3" holds 1 once the value 3 has been inserted at key k.
+    The inner dicts serve as sets that keep the order of first appearance.
     """
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:

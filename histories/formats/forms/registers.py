@@ -47,7 +47,7 @@ class Registers(Objects):
 
 @dataclass(frozen=True, slots=True)
 class Texts(Objects):
-    """The form of the key-value service in Porcupine's tests: ``:put``, ``:append``, ``:get``."""
+    """Parses ``:put``, ``:append`` and ``:get`` on strings, as in Porcupine's key-value tests."""
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "append"}))
     only_key: ClassVar = "text"

@@ -32,9 +32,9 @@ STORE: Final = ""
 class Transactions:
     """A form that recognizes transactions by their steps, whatever ``:f`` says.
 
-    The exception is ``:insert``, from Jepsen's test of predicate reads, where each key has two
-    cells. The entry ``:insert [k [nil 7]]`` means: if both cells of k are empty, put 7 into the
-    second.
+    It also accepts ``:insert``, which has no steps. That call is from Jepsen's test of predicate
+    reads, where each key has two cells. The entry ``:insert [k [nil 7]]`` means: if both cells of k
+    are empty, put 7 into the second.
 
     Attributes:
         writes: The steps allowed besides reads: "append" (lists), "write" (registers), or both.
@@ -44,7 +44,7 @@ class Transactions:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        """Return the allowed calls: transactions of reads and of the steps in ``self.writes``."""
+        """Return the allowed calls: transactions whose steps are reads or in ``self.writes``."""
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
@@ -96,7 +96,8 @@ class Transactions:
     def _insertion(self, key: Data, cell: str, element: Data) -> list[list[Data]]:
         """Translate an ``:insert`` of Jepsen's predicate test into the steps of a transaction.
 
-        That test gives each key two cells, "a" and "b". An insert finds both empty, and writes one.
+        That test gives each key two cells, "a" and "b". The steps read both as empty, and then
+        write one.
         """
         cells: list[list[Data]] = [["r", f"{in_words(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{in_words(key)}.{cell}", element]]
@@ -111,9 +112,7 @@ class Transactions:
                 return Write(in_words(key), scalar(value))
             case _:
                 known = " or ".join(_SPELLED[write] for write in ("read", *self.writes))
-                raise Unreadable(
-                    f"{in_edn(step)[:60]} is not a possible step; write {known}", entry
-                )
+                raise Unreadable(f"{in_edn(step)[:60]} is not a possible step; use {known}", entry)
 
 
 class _Append(
@@ -126,7 +125,7 @@ class _Append(
 
 
 class _Read(Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True, tag="r"):
-    """A step as Jepsen writes it, ``["r", key, seen]``."""
+    """A read within a transaction, in Jepsen's notation: ``["r", key, seen]``."""
 
     key: int | str
     seen: tuple[int | str, ...] | None = None

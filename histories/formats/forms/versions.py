@@ -1,4 +1,4 @@
-"""The form of registers with versions, as in the key-value service of MIT's course 6.5840."""
+"""Parse histories of versioned registers, as in the key-value service of MIT's course 6.5840."""
 
 from __future__ import annotations
 

@@ -40,7 +40,7 @@ _SAME_IN_JSON: Final = re.compile(
       | (?<=(?<!\\)") [^"\\]*+ (?:\\.[^"\\]*+)*+ "))""",
     re.VERBOSE | re.DOTALL,
 )
-"""Matches a string, or a run of integers separated by single spaces.
+"""Matches text that is copied to JSON untranslated: a string, or integers separated by spaces.
 
 The lookahead in the repeated group works around a bug in Python 3.11.2 (Debian's): if a repetition
 matches the space but then finds no digit, that version keeps the space in the match.
@@ -125,7 +125,7 @@ def _structs(compiled: bytes, usual: type[Struct]) -> list[Any]:
 
 
 def _entry(value: dict[str, Any]) -> Data:
-    """Convert a top-level object of the JSON that ``edn_kernel`` wrote to plain data.
+    """Convert one top-level JSON object from the output of ``edn_kernel`` into plain data.
 
     That JSON encodes an inner EDN map as ``{"": [...]}`` and a set as ``{"#": [...]}``.
     """
@@ -225,7 +225,10 @@ _CONSTANTS: Final = {"nil": "null", "null": "null", "true": "true", "false": "fa
 
 
 def _plain(value: Any) -> Data:
-    """Convert decoded JSON to plain data: ``{"": [...]}`` is a map, ``{"#": [...]}`` a set."""
+    """Convert EDN that was translated to JSON, and decoded, into plain data.
+
+    The translation encodes a map as ``{"": [key, value, ...]}`` and a set as ``{"#": [...]}``.
+    """
     if type(value) is list:
         return [_plain(item) if type(item) in _COLLECTIONS else item for item in value]
     if type(value) is not dict:
@@ -320,7 +323,7 @@ def unfinished(text: str) -> Fault:
 
 
 def _add(opened: list[_Open], span: Span, text: str, at: int) -> None:
-    """Record an item of the innermost open collection."""
+    """Add an item to the innermost list, set or map that has not been closed yet."""
     items = opened[-1].items
     if opened[-1].opening == "{" and len(items) % 2 == 0 and text in items[::2]:
         raise Fault(f"{text[:60]} occurs twice in one map", at)

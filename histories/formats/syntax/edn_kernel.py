@@ -1,8 +1,8 @@
 """A compiled kernel that translates EDN to JSON, byte by byte, for large files.
 
-The kernel leaves rare input to the slower regular expressions of ``edn.values``: characters,
-tags, ratios, strings with control characters, and all errors.  Only the outermost maps, which are
-the entries of a history, become JSON objects:
+The kernel leaves rare input to the slower regular expressions of ``edn.values``: characters, tags,
+ratios, strings with control characters, and all errors.  Only the outermost maps, which are the
+entries of a history, keep their keys as JSON keys. An inner map becomes a wrapped list:
 
     {:type :ok, :value {7 8}}      {"type":"ok","value":{"":[7,8]}}
 
@@ -20,7 +20,7 @@ from numba import njit
 from hearsay.histories.columns import Int64s, UInt8s
 
 STRANGE: Final = -1
-"""The result for text that the kernel cannot translate; ``edn.values`` then takes the slow path."""
+"""The result for EDN that the kernel cannot turn into JSON; ``edn.values`` then does it slowly."""
 
 GROWTH_MAX: Final = 5
 """One byte of EDN is translated to at most this many bytes of JSON: "{" becomes '{"":['."""
@@ -138,11 +138,11 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
 
 @njit(cache=True)
 def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> bool:
-    """Return whether the key ``out[begin:end]`` is a string not yet used in the outermost map.
+    """Return whether ``out[begin:end]`` can be the next key of a top-level JSON object.
 
-    ``keys[:number]`` has the offsets in ``out`` of the earlier keys; this key is added. Also return
-    false for "" and for keys that begin with "#". They could be confused with ``{"": [...]}`` and
-    ``{"#": [...]}``, which encode inner maps and sets in the output.
+    It must be a string, and differ from the earlier keys, whose offsets are ``keys[:number]``; its
+    own are stored after them. It must not be empty or begin with "#", because the keys "" and "#"
+    are reserved for marking inner maps and sets.
     """
     if number == _KEYS_MAX or out[begin] != 34 or out[begin + 1] in (34, 35):
         return False
@@ -155,7 +155,7 @@ def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> boo
 
 @njit(cache=True)
 def _separates(text: UInt8s, at: int) -> bool:
-    """Return whether the colon at ``at`` only separates a name from its value, as in JSON."""
+    """Return whether the colon at ``at`` is JSON's separator, not the start of an EDN keyword."""
     if at and text[at - 1] == 34:
         return True
     return at + 1 < text.size and _KINDS[text[at + 1]] in (_BLANK, _QUOTE, _OPEN)
@@ -196,7 +196,7 @@ def _copy_text(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
 def _copy_atom(text: UInt8s, at: int, out: UInt8s, to: int) -> tuple[int, int]:
     """Write the keyword, symbol or number that starts at ``text[at]`` to ``out[to:]`` as JSON.
 
-    Return the index just past it in ``text`` (-1 on failure) and in ``out``.
+    Return (its end in ``text``, its end in ``out``). The first is -1 on failure.
     """
     end = at
     while end < text.size and 48 <= text[end] <= 57:

@@ -2,9 +2,10 @@
 
     journal file -> bytes -> kernel -> tables of numbers -> Columns -> History
 
-The result equals ``history_of(read_journal(path))``. This module declines a journal that breaks a
-law of ``Op``, encodes a value differently from ``JournalWriter``, or names a node in a completion.
-The caller then falls back on ``read_journal``, which is slower but can say what is wrong.
+The result equals ``history_of(read_journal(path))``. This module handles only the usual case. It
+declines a journal that breaks an invariant of ``Op``, encodes a value differently from
+``JournalWriter``, or names a node in a completion. The caller then falls back on ``read_journal``,
+which is slower but can say what is wrong.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ _ANSWERS_MIN: Final = np.array([not answers_with(call, 0) for call in SAMPLES], 
 _ANSWERS_MAX: Final = np.array([answers_with(call, 1) for call in SAMPLES], dtype=np.uint8)
 _OK, _INFO = OUTCOMES.index("ok"), OUTCOMES.index("info")
 _UNSPELLED: Final = b"-0.0"
-"""A journal that contains this text is left to ``read_journal``.
+"""A journal that contains this text cannot be scanned, and goes to the slower ``read_journal``.
 
 The scanner compares values by their spelling, so it would treat -0.0 and 0.0 as different.
 """
@@ -83,11 +84,11 @@ class Scanned:
 
 
 class _Declined(Exception):
-    """This journal must be read by ``read_journal``."""
+    """The fast scanner cannot handle this journal; the slower ``read_journal`` must take over."""
 
 
 def scan_journal(path: Path, progress: Callable[[int], None]) -> Scanned | None:
-    """Return the history of a journal; ``None`` if ``read_journal`` must read it.
+    """Read a journal quickly.  Return ``None`` if it is odd or malformed: use ``read_journal``.
 
     Args:
         path: The file.
@@ -132,9 +133,9 @@ def _read(path: Path, tables: _Tables, progress: Callable[[int], None]) -> str |
 class _Tables:
     """The tables that the kernel fills.  They are enlarged before each block is scanned.
 
-    ``calls`` and ``answers`` map an operation's index to its call or outcome, if that does not fit
-    into the tables (transfers and transactions). ``others`` has the events that are not invocations
-    or completions.
+    ``journal_scanner.scan`` describes the arrays. Transfers and transactions do not fit into them,
+    so ``calls`` and ``answers`` hold those, by operation index. ``others`` has the events that are
+    not invocations or completions.
     """
 
     state: Int64s = field(default_factory=lambda: np.zeros(5, dtype=np.int64))
@@ -313,7 +314,8 @@ def _history(tables: _Tables, file: str) -> History:
 def _decoded(tables: _Tables) -> tuple[Value, ...]:
     """Decode the JSON texts (keys, values, reasons) that the kernel collected, in their order.
 
-    Raises ``_Declined`` if ``JournalWriter`` would have encoded one of them differently.
+    Raises ``_Declined`` if ``JournalWriter`` would have encoded one of them differently. The kernel
+    compares texts, so two spellings of one value would count as two values.
     """
     spelled = tables.kept[: tables.state[scanner.BYTES]].tobytes()
     array = b"[" + spelled[:-1] + b"]"
@@ -328,7 +330,10 @@ def _decoded(tables: _Tables) -> tuple[Value, ...]:
 
 
 def _require_laws(columns: Columns, tables: _Tables) -> None:
-    """Raise ``_Declined`` if one of the ``Op`` invariants that the kernel skips is broken."""
+    """Check the invariants of ``Op`` that the kernel leaves unchecked.
+
+    If one is broken, raise ``_Declined``: the slower ``read_journal`` then reports the error.
+    """
     count = tables.rows
     called = tables.longs[scanner.CALLED_BY, :count]
     answered = tables.longs[scanner.ANSWERED_BY, :count]

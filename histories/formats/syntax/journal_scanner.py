@@ -9,7 +9,7 @@ reason is called a *text*; each distinct text gets a number. The results go into
 
 This line sets ``longs[INVOKED, 3]`` to 9 and ``longs[PROCESS, 3]`` to 1. Column 3 of ``smalls``
 gets the numbers of the texts "k7" and 5. Column 3 of ``bytes_`` gets the codes for "write" and for
-the outcome "info", which stands until the completion is read.
+the outcome "info". The completion, if there is one, overwrites that outcome.
 
 The caller must check that every text is encoded exactly as ``JournalWriter`` would encode it, so
 that different texts mean different values. The caller must also check the invariants of ``Op``.
@@ -56,7 +56,7 @@ STRANGE: Final = -1
 """The result for a line that the kernel cannot parse; the caller decodes it in Python."""
 
 UNLAWFUL: Final = -2
-"""The result for a line that contradicts the lines before it."""
+"""The status that ``scan`` returns for a line that contradicts the lines before it."""
 
 TEXTS_A_LINE_MAX: Final = 3
 
@@ -74,9 +74,9 @@ _FIELDS: Final = {
     "generate-id": (),
     "put": (("value", ARGUMENT), ("version", EXPECTED)),
 }
-"""Maps each function to the JSON fields that follow "key" in its calls, in the order written.
+"""The JSON fields that follow "key" in each kind of call, in the order of the journal.
 
-Each field is (its name, the row of the table ``smalls`` that receives its value).
+Each comes with the row of the output table in which it is stored: ``ARGUMENT`` or ``EXPECTED``.
 """
 
 
@@ -261,7 +261,7 @@ def intern_text(
 
 @njit(cache=True)
 def fill_slots(state: Int64s, kept: UInt8s, ends: Int64s, slots: Int32s) -> None:
-    """Add all stored texts to the empty hash table ``slots``, which replaces a smaller one."""
+    """Add all JSON texts stored in ``kept`` to ``slots``, a new and larger hash table."""
     for number in range(state[TEXTS]):
         slot = _slot(kept, ends[number], ends[number + 1] - 1, slots.size)
         while slots[slot] >= 0:
@@ -284,7 +284,7 @@ def scan(
 ) -> tuple[int, int]:
     """Read the events of ``lines[begin:end]``, which ends in a newline.
 
-    The caller must make the arrays from ``longs`` to ``slots`` large enough for these lines.
+    The caller must make all output arrays large enough for these lines.
 
     Args:
         lines: Whole lines of a journal.
@@ -294,7 +294,7 @@ def scan(
         longs: Shape (5, capacity); receives times and processes (see ``INVOKED``).
         smalls: Shape (5, capacity); receives keys and values (see ``KEY``).
         bytes_: Shape (3, capacity); receives functions and outcomes (see ``FUNCTION``).
-        kept: The bytes of the stored texts, see ``intern_text``.
+        kept: The distinct JSON texts of keys and values, see ``intern_text``.
         ends: The offsets of the texts in ``kept``.
         slots: The hash table of the texts.
 
@@ -320,7 +320,10 @@ def scan(
 
 @njit(cache=True)
 def _event_head(lines: UInt8s, at: int) -> tuple[int, int, int, int]:
-    """Parse the start of an event; return (time, op, process, offset past them or -1 on error)."""
+    """Parse the start of an event; return (time, op index, process, offset after them).
+
+    The offset is -1 if the text does not parse.
+    """
     time, at = _number(lines, at)
     if at < 0 or not _matches(lines, at, _OP):
         return 0, 0, 0, -1

@@ -59,7 +59,7 @@ class ClientRules:
         return sequence <= newest
 
     def awaited(self, position: Position) -> Position:
-        """Return the key under which a waiting client is stored: its entry's term and index.
+        """Return the key for finding the client that waits for an entry: its term and index.
 
         The index alone would also match another leader's entry.
         """
@@ -83,16 +83,16 @@ class ClientRules:
         return put
 
     def entry_applied(self, entry: Entry, now: Nanos, *, stops: bool) -> Entry:
-        """Return the entry to apply, exactly as the log has it.
+        """Return ``entry`` unchanged; mutants override this to alter an entry as it is applied.
 
-        Only the log may influence a state machine (Schneider 1990), so ``now`` and ``stops`` (the
-        node is about to stop) are ignored.
+        Only the log may influence a state machine (Schneider 1990). So only mutants use ``now`` and
+        ``stops`` (the node is about to stop).
         """
         del now, stops
         return entry
 
     def observed_in_txn(self, value: Value, reads_before: int, *, writes: bool) -> Value:
-        """Return ``value`` unchanged: all reads of a transaction see one consistent state.
+        """Return ``value`` unchanged; mutants override this to falsify a read in a transaction.
 
         ``reads_before`` counts the transaction's earlier reads; ``writes`` says whether it also
         writes. Only mutants use them.
@@ -118,7 +118,7 @@ class ClientRules:
     def may_use_lease(self, consistency: Consistency) -> bool:
         """Return whether a read may rely on the leader's lease, and therefore on clocks.
 
-        Only a read that asked for ``Consistency.LEASE`` may (PROTOCOL rule 9).
+        The read must have asked for ``Consistency.LEASE`` (PROTOCOL rule 9).
         """
         return consistency is Consistency.LEASE
 
@@ -156,10 +156,10 @@ class ClientRules:
         return commit
 
     def reads_end_with_leadership(self) -> bool:
-        """Return whether waiting reads are given up when leadership ends.
+        """Return ``True``: a leader that steps down gives up its waiting reads.
 
-        They always are, because their read index may be older than the writes that the next leader
-        acknowledges.
+        Their read index may be older than the writes that the next leader acknowledges. This method
+        exists for mutants to override.
         """
         return True
 

@@ -6,7 +6,7 @@ or the transport shows whether it was executed. Checkers rely on these laws:
 1.  ``CallAnswered`` carries a definite answer to the current operation, given to one of its
     transmissions and received before the operation's deadline.
 2.  ``CallRefused`` means that no transmission was executed or ever will be. It is reported only
-    when each one was refused (``NotLeader``, ``Unavailable``) or never left.
+    when each one was refused (``NotLeader``, ``Unavailable``) or was never sent.
 3.  Everything else ends as ``CallTimedOut``: the operation may have been executed, or may yet be,
     at most once. One transmission of unknown fate leads to this ending, even if all its retries
     were refused.
@@ -144,13 +144,13 @@ class SessionTimeouts:
 class Retries(Enum):
     """The policy that says which requests a client sends again.
 
-    Under both policies a refused request goes to the next node, because it was not executed.
+    A refused request was not executed, so it always goes to the next node, whatever the policy.
     """
 
     NONE = "none"
-    """Never resend a request that may have been executed; only refused requests are sent again.
+    """Never resend a request that may have been executed.
 
-    The operation times out instead: at once if the connection broke, otherwise at its deadline.
+    An unanswered operation ends as indeterminate, at its deadline or when its connection breaks.
     """
     EXACTLY_ONCE = "exactly-once"
     """Also resend requests that may have been executed.
@@ -180,10 +180,9 @@ CAREFUL: Final = ClientPolicy()
 class ClientSession:
     """The session of one client. It corresponds to exactly one process in the history.
 
-    Every operation is first sent to the node ``contact``, even if the leader is known. Otherwise
-    clients would never ask a node that wrongly believes it is the leader. A ``ClientPolicy`` may
-    choose a new first node for each operation. The caller must carry out the returned effects in
-    order.
+    Every operation is first sent to the node ``contact``, even if the leader is known. That way, a
+    node that wrongly believes it is the leader gets tested too. A ``ClientPolicy`` may choose a new
+    first node for each operation. Methods return effects, which the caller must carry out in order.
     """
 
     def __init__(
@@ -227,7 +226,7 @@ class ClientSession:
         return self._asked
 
     def begin(self, request: Request, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Start an operation. No earlier operation may be in progress, or have timed out."""
+        """Start an operation. The previous one must have ended, and not by a time-out."""
         assert not self._dead, f"{self.client} is retired: it must not call again after a time-out"
         assert self._operation is None, f"{self.client} has an operation in flight"
         match request:
@@ -297,7 +296,7 @@ class ClientSession:
         return self._hop(operation, self._after(operation.target), now)
 
     def unknown_fate(self, request: RequestId, now: Nanos) -> tuple[SessionEffect, ...]:
-        """Note that the connection broke, so ``request`` may or may not have reached its node."""
+        """Handle a broken connection: ``request`` may or may not have reached its node."""
         operation = self._operation
         if operation is None or request not in operation.sent:
             return ()
@@ -353,7 +352,7 @@ class ClientSession:
     def _refused_for_good(
         self, operation: _Operation, request: RequestId, problem: str, now: Nanos
     ) -> tuple[SessionEffect, ...]:
-        """Handle a permanent refusal: give up, unless an earlier attempt may still take effect."""
+        """Give up after a permanent refusal, or go on if an earlier attempt may take effect."""
         operation.unsettled.discard(request)
         if operation.lost or operation.unsettled:
             return self._refused(request, problem, None, now)
@@ -397,10 +396,10 @@ class ClientSession:
 class _Operation:
     """The operation in progress.
 
-    ``unsettled`` holds the IDs of the transmissions that may have been executed. ``lost`` is true
-    once a node has answered ``Lost``; no later refusal resets it. ``awaited`` is the ID of the
-    transmission whose reply we are waiting for. During a backoff it is ``None``, and ``target`` is
-    the node to try next.
+    ``unsettled`` holds the IDs of the attempts that may have been executed. ``lost`` becomes true,
+    for good, when a node answers ``Lost`` (outcome unknown). ``awaited`` is the ID of the attempt
+    whose reply we are waiting for. During a backoff it is ``None``, and ``target`` is the node to
+    try next.
     """
 
     body: Body

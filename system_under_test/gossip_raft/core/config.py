@@ -19,18 +19,19 @@ PAYLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
 OPERATIONS_MAX: Final = 10_000
 """The maximum number of operations in one request.
 
-A node spends about 50 us on each operation and handles no messages meanwhile. A request ten times
-as large would block the leader long enough to cause an election.
+A node spends about 50 microseconds on each operation and handles no messages meanwhile. A request
+ten times as large would block the leader long enough to cause an election.
 """
 OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
-"""The limit on uncommitted operations: twice the largest request, so that others fit beside it."""
+"""The limit on uncommitted operations. Even the largest request leaves room for other requests."""
 
 
 class Heartbeats(Enum):
     """The pattern of heartbeats between nodes.
 
-    ``GOSSIP``: every node sends what it knows to ``fanout`` others. ``PLAIN``: the leader sends
-    to all, and a message describes only its sender. This is for comparison (docs/gossip.md).
+    ``GOSSIP``: every node sends what it knows to ``fanout`` others. ``PLAIN``: the leader sends to
+    all, and a message describes only its sender. ``PLAIN`` exists as a baseline to compare gossip
+    with (docs/gossip.md).
     """
 
     GOSSIP = "gossip"
@@ -178,7 +179,7 @@ class NodeConfig:
             if limit is not None and limit <= 0:
                 raise ValueError(f"{field}: must be positive, but is {limit}")
             if limit is not None and is_star:
-                raise ValueError(f"{field}: cannot be set with shape 'star', but is {limit}")
+                raise ValueError(f"{field}: cannot be set with shape 'star', but is set to {limit}")
         if self.children_max is None or self.depth_max is None:
             return
         places = sum(self.children_max**depth for depth in range(1, self.depth_max + 1))

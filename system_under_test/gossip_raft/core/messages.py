@@ -3,8 +3,8 @@
 Requests and replies are separate messages, matched by ``Message.request``. Either may be lost,
 delayed, repeated or reordered.
 
-Messages, like trace events and ``Ready``, are structs of msgspec: nodes create millions of them,
-and structs are created and compared in C.
+Messages are msgspec structs, not dataclasses: nodes create millions of them, and structs are
+created and compared in C.
 """
 
 from __future__ import annotations
@@ -76,8 +76,8 @@ class Heartbeat(Struct, frozen=True):
     """HeartbeatRPC: carries gossip in its envelope (``Message``); the reply shows the link works.
 
     If ``probe`` is set, the sender suspects that node to be down. The receiver then sends the
-    suspect a heartbeat. If the suspect answers, the receiver passes the news on in a heartbeat to
-    the original sender (SWIM, DSN 2002, 3.1).
+    suspect a heartbeat. If the suspect answers, the receiver tells the original sender, in a
+    heartbeat, that the suspect is alive (SWIM, DSN 2002, 3.1).
     """
 
     probe: NodeId | None = None
@@ -138,9 +138,9 @@ class PulledEntries(Struct, frozen=True):
 class PullMismatch(Struct, frozen=True):
     """The answer of a source that does not hold the puller's last entry.
 
-    ``runs`` lists the last position of each term in the source's log, ascending. The puller uses it
-    to find the last entry that both logs share. If that entry is before ``base``, the point up to
-    which the source has compacted its log, the puller needs a snapshot.
+    The field ``runs`` holds the last position of each term in the source's log, ascending. The
+    puller uses it to find the last entry that both logs share. If that entry is before ``base``,
+    the point up to which the source has compacted its log, the puller needs a snapshot.
     """
 
     last: Position
@@ -173,9 +173,10 @@ class PullSnapshot(Struct, frozen=True):
 class SnapshotChunk(Struct, frozen=True, kw_only=True):
     """A part of a snapshot's image (the serialized state machine), from byte ``offset`` on.
 
-    The whole image has ``total`` bytes and the digest ``digest``. If the source no longer has the
-    snapshot that was asked for, it sends the beginning of another one. ``position``, ``log_digest``
-    and ``membership`` are the other fields of the ``Snapshot``; every chunk repeats them.
+    The whole image has ``total`` bytes and the digest ``digest``. If the sync source no longer has
+    the snapshot that was asked for, it sends the beginning of another one. ``position``,
+    ``log_digest`` and ``membership`` are the other fields of the ``Snapshot``; every chunk repeats
+    them.
     """
 
     position: Position
@@ -236,11 +237,11 @@ class PutEntries(Struct, frozen=True):
     commands: tuple[Command, ...]
     acknowledge_to: str | None = None
     expires_in: Nanos | None = None
-    """Nanoseconds from arrival after which the request must no longer be appended."""
+    """The time limit for appending the request, in nanoseconds from its arrival."""
 
 
 class ReadKeys(Struct, frozen=True):
-    """ReadRPC: asks for the values of ``keys``. ``expires_in`` is the time left, in nanoseconds."""
+    """ReadRPC: asks for the values of ``keys``, with a time limit of ``expires_in`` nanoseconds."""
 
     keys: tuple[str, ...]
     consistency: Consistency
@@ -304,9 +305,10 @@ class Values(Struct, frozen=True):
 
 
 class LogEntries(Struct, frozen=True):
-    """The answer to ``ReadLog``: raw entries, and the last index that the node has applied.
+    """The answer to ``ReadLog``: log entries with ``Raw`` commands (JSON that clients stored).
 
-    ``compacted`` says how many older ``Raw`` commands the node has dropped to save space.
+    ``applied`` is the last index that the node has applied. The node drops its oldest entries to
+    save space; ``compacted`` says how many ``Raw`` commands they held.
     """
 
     entries: tuple[Entry, ...]
@@ -339,7 +341,7 @@ class Lost(Struct, frozen=True):
 class Forwarded(Struct, frozen=True):
     """The write was passed on to ``leader``; its result will arrive in a separate message.
 
-    The leader sends it to the address in the request's field ``acknowledge_to``.
+    The leader sends the result to the address in the request's field ``acknowledge_to``.
     """
 
     leader: NodeId
@@ -405,8 +407,8 @@ class Message(Struct, frozen=True):
        body was written earlier. Clients send term 0 and no gossip, and get no gossip.
     3. ``gossip`` holds records, each with the state of one node: the sender's own, and any that the
        target may lack. ``digest`` says which versions of records the sender has, starting with its
-       own. A heartbeat lists all of them. A heartbeat reply lists only those that are newer than
-       the target's, and the one about the target itself.
+       own. In a heartbeat, ``digest`` covers all records. In a heartbeat reply, it covers only
+       those that are newer than the target's, and the one about the target itself.
     4. ``hears`` says whether the sender has recently received a message from the target.
     """
 

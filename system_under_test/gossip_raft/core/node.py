@@ -174,7 +174,7 @@ class Node:
     # --- in --------------------------------------------------------------------
 
     def step(self, message: Message, now: Nanos) -> None:
-        """Handle one message. Its effects are in the next ``Ready``.
+        """Handle one message. The resulting effects come with the next batch (``Ready``).
 
         Raises:
             InvariantViolation: The node reached a state that the protocol rules out, and must not
@@ -201,7 +201,7 @@ class Node:
             self._gossip.tick(self._quorum.to_be_asked())
 
     def persisted(self) -> None:
-        """Note that the disk write requested by the last batch of effects is now durable."""
+        """Tell the node that the disk write from its last batch of effects is now durable."""
         self._state.persisted()
         self._elections.persisted()
         self._quorum.count()
@@ -259,7 +259,7 @@ class Node:
     def _proceed(self) -> None:
         """Let every part of the node do the work that is due.
 
-        Pulling comes last, because a pull must report the node's state at the time it leaves.
+        Pulling comes last, because a pull must report the state that results from all other work.
         """
         state = self._state
         applied, last = self._log_seen
@@ -294,7 +294,7 @@ class Node:
         """Replace our state with a snapshot that was pulled.
 
         Raises:
-            MalformedImage: The image cannot be decoded; the state is unchanged.
+            MalformedImage: The snapshot cannot be decoded; our state is unchanged.
         """
         self._machine.restore(snapshot.image)
         self._state.install_snapshot(snapshot)
@@ -305,7 +305,8 @@ class Node:
     ) -> tuple[Message, ...]:
         """Turn each (target, request ID, body) into a ``Message`` with our current term and gossip.
 
-        If the messages reveal a vote or a new log position, add a trace event to the list ``told``.
+        If the messages tell peers of our vote or our new log position, add a trace event to the
+        list ``told``.
         """
         state, peers = self._state, self._gossip.peers
         own, term = state.id, state.term

@@ -1,4 +1,4 @@
-"""The contract between a pure node and the host that runs it."""
+"""The contract between a node's protocol logic, which does no I/O, and the host that runs it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class Persist:
 
 
 Effect: TypeAlias = Record | Persist | Message | Entry
-"""An effect: a ``Message`` means "send it", an ``Entry`` means "apply it with ``node.apply``"."""
+"""An action for the host: record events, write to disk, send a message, or apply an entry."""
 
 
 class Ready(Struct, frozen=True):

@@ -46,8 +46,7 @@ class Rules(ClientRules):
     # --- terms and votes -------------------------------------------------------
 
     def highest_term_seen(self, message: Message) -> Term:
-        """Return the highest term in ``message``: in its envelope or any gossip record
-        (PROTOCOL rule 3)."""
+        """Return the highest term in ``message``, its gossip records included (PROTOCOL rule 3)."""
         highest = message.term
         for record in message.gossip:
             if record.term > highest:  # noqa: PLR1730  # A call of ``max`` takes twice as long.
@@ -95,7 +94,7 @@ class Rules(ClientRules):
         )
 
     def standing_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
-        """Return our vote in this term; it stands even if another node was elected (Raft 5.2)."""
+        """Return our vote in this term; we keep it even if another node was elected (Raft 5.2)."""
         del leader
         return vote
 
@@ -113,7 +112,7 @@ class Rules(ClientRules):
         )
 
     def promises(self, message: Message, term: Term) -> bool:
-        """Return whether receiving ``message`` commits us not to elect another leader for a while.
+        """Return whether receiving ``message`` obliges us not to elect another leader for a while.
 
         Only a heartbeat that comes directly from the leader of our term does; gossip relayed by
         other nodes does not (PROTOCOL rule 9).
@@ -139,9 +138,9 @@ class Rules(ClientRules):
     def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
         """Return whether to campaign again after a pre-vote round that was not won.
 
-        Not if a reachable node has a newer log (``others`` are their log ends): we pull its entries
-        first. It would keep refusing us, and if it is not a voter, it cannot win either, so there
-        might never be a leader (PROTOCOL D6).
+        ``others`` are the log ends of the reachable nodes. If one is newer than ours, we pull those
+        entries first. Otherwise there might never be a leader: that node would keep refusing us its
+        vote, and may be unable to win an election itself (PROTOCOL D6).
         """
         return all(own_last >= other for other in others)
 
@@ -184,9 +183,9 @@ class Rules(ClientRules):
         return not transfer
 
     def saves_first(self, bodies: Iterable[Body]) -> bool:
-        """Return whether changes must be on disk before messages with ``bodies`` leave.
+        """Return whether our term, vote and log must be on disk before these messages leave.
 
-        They always must, since any message may reveal them (PROTOCOL rule 1).
+        They must, since any message may reveal them (PROTOCOL rule 1). Only mutants say no.
         """
         del bodies
         return True
@@ -207,7 +206,8 @@ class Rules(ClientRules):
         """Return whether a majority confirms the leader, so that it may answer a read.
 
         ``confirmations`` counts the leader, and the voters in its term that answered a heartbeat
-        sent after the read arrived or, for a lease read, recently enough (Ongaro 2014, 6.4).
+        sent after the read arrived. For a lease read, any recent heartbeat will do (Ongaro 2014,
+        6.4).
         """
         return confirmations >= self.quorum_size(members)
 
@@ -222,8 +222,8 @@ class Rules(ClientRules):
     def is_contact(self, record: GossipRecord | None, term: Term, *, hears: bool) -> bool:
         """Return whether a peer's message counts as contact for the leader's quorum check.
 
-        The leader's messages must reach the peer, too (``hears``). The peer's gossip record must
-        show that it is in the leader's term, and is not recovering from a lost disk.
+        ``hears`` must be true: the peer has recently heard from the leader, too. The peer's gossip
+        record must show that it is in the leader's term, and is not recovering from a lost disk.
         """
         return (
             record is not None
@@ -253,21 +253,21 @@ class Rules(ClientRules):
     def retelling_is_news(self) -> bool:
         """Return whether getting the same gossip record again proves that its author is alive.
 
-        It does not (PROTOCOL D8.3). The node calls this once, at startup, and caches the result.
+        It does not (PROTOCOL D8.3); only a mutant says yes. The node asks once, at startup.
         """
         return False
 
     def suspects(self, silent: Nanos, patience: Nanos) -> bool:
-        """Return whether to suspect a node of which there was no news for ``silent`` nanoseconds.
+        """Return whether to suspect that a node is down; ``silent`` is the time without news.
 
         A live node keeps producing news, which reaches us directly or by gossip (PROTOCOL D9).
         """
         return silent > patience
 
     def is_unreachable(self, waited: Nanos, request_timeout: Nanos) -> bool:
-        """Return whether our probes of a node are unanswered for so long that it is unreachable.
+        """Return whether to consider a node unreachable, as our probes have long gone unanswered.
 
-        We then stop pulling from it, but quorums do not shrink (SWIM, 3.1; PROTOCOL D9).
+        We then stop pulling from it, but it remains a member (SWIM, 3.1; PROTOCOL D9).
         """
         return waited >= request_timeout
 
@@ -357,7 +357,7 @@ class Rules(ClientRules):
     def may_pull_from(self, *, pulls_from_us: bool) -> bool:
         """Return whether this node may choose a certain other node as its sync source.
 
-        It may not if the other node already pulls from this one, because nodes that pull in a
+        The answer is no if the other node already pulls from this one, because nodes that pull in a
         circle would wait forever (PROTOCOL D3).
         """
         return not pulls_from_us
@@ -365,23 +365,23 @@ class Rules(ClientRules):
     def pull_timeout(self, timeout: Nanos) -> Nanos:
         """Return how long to wait for the answer to a pull, on top of its long-polling time.
 
-        A correct node uses the configured ``timeout``. It calls this once, at startup.
+        A correct node uses the configured ``timeout``. The node asks once, at startup.
         """
         return timeout
 
     def ends_wait(self, asked: Position, last: Position, asker: Term, term: Term) -> bool:
         """Return whether to answer a waiting pull now, because we have news for the puller.
 
-        ``asked`` and ``asker`` are the puller's log end and term; ``last`` and ``term`` are ours.
+        ``asked`` is the puller's log end, and ``asker`` its term; ``last`` and ``term`` are ours.
         """
         return last != asked or term != asker
 
     def holds_what_is_asked(self, asked: Position, held: Position | None, *, matched: bool) -> bool:
-        """Return whether the source holds exactly the puller's last entry (PROTOCOL rule 4).
+        """Return whether the sync source holds the puller's last entry (PROTOCOL rule 4).
 
         ``asked`` is that entry's position, and ``held`` the source's position at the same index, if
-        any. ``matched`` says whether both logs ended with the same entry when the pull arrived; it
-        is ignored, because the source's log may have changed since.
+        any. ``matched`` says whether both logs ended with the same entry when the pull arrived. A
+        correct node ignores it, because the source's log may have changed since.
         """
         del matched
         return asked == held
@@ -399,7 +399,7 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether pulled entries extend our log exactly where it ends (PROTOCOL rule 4).
 
-        The current terms of both nodes are ignored: log matching makes any source safe.
+        Only mutants look at the nodes' current terms: log matching makes any source safe.
         """
         del source_term, term
         return previous == own_last
@@ -414,7 +414,7 @@ class Rules(ClientRules):
     # --- commitment ------------------------------------------------------------
 
     def counts_toward_commit(self, record: GossipRecord, term: Term) -> bool:
-        """Return whether the leader of ``term`` may count a peer's log end towards a commit.
+        """Return whether the leader of ``term`` may count a peer in the majority for a commit.
 
         The peer's gossip record and its last entry must both be of that term (PROTOCOL rule 6, D4).
         """
@@ -427,7 +427,7 @@ class Rules(ClientRules):
     ) -> Position | None:
         """Return the highest position that a majority reached, or ``None`` (PROTOCOL rule 7).
 
-        ``positions`` are the log ends of the eligible voters; the leader's is its last durable one.
+        ``positions`` says where the log ends on disk, for each voter that counts towards a commit.
         """
         quorum = self.quorum_size(members)
         if len(positions) < quorum:
@@ -442,11 +442,11 @@ class Rules(ClientRules):
         return entry.term == term
 
     def commit_from_source(self, commit: LogIndex, last: LogIndex) -> LogIndex:
-        """Return the source's commit index, capped at the end of our log (PROTOCOL D5)."""
+        """Return the sync source's commit index, capped at the end of our log (PROTOCOL D5)."""
         return min(commit, last)
 
     def advances_commit_from_gossip(self, own_last: Position, commit: Position) -> bool:
-        """Return whether a commit point from gossip applies to the entries in our log.
+        """Return whether a commit point heard by gossip lets us advance our own commit index.
 
         It does if our last entry has the same term as ``commit`` (PROTOCOL D5).
         """
@@ -467,8 +467,8 @@ class Rules(ClientRules):
     ) -> Membership:
         """Return the membership to store in a snapshot: the one in force at its last entry.
 
-        That is ``there`` (PROTOCOL rule 11). The other two arguments are older memberships, which
-        only mutants use.
+        It is passed in as ``there`` (PROTOCOL rule 11). The other two arguments are older
+        memberships, which only mutants use.
         """
         del before, initial
         return there
@@ -476,7 +476,7 @@ class Rules(ClientRules):
     def answers_in_snapshot(
         self, answers: Mapping[ClientId, SessionAnswer]
     ) -> Mapping[ClientId, SessionAnswer]:
-        """Return the clients' answers that a snapshot stores.
+        """Return the answers to clients that a snapshot stores.
 
         It stores all of them, because a request may be repeated after the snapshot (PROTOCOL rules
         10 and 11).
@@ -493,8 +493,8 @@ class Rules(ClientRules):
     def keeps_log(self, snapshot: Position, held: Position | None) -> bool:
         """Return whether to keep our log when a snapshot is installed.
 
-        We do only if ``held``, our position at the snapshot's index, equals the snapshot's
-        position. ``held`` is ``None`` if our log has no such index (Raft, Figure 13).
+        We do only if our log contains the snapshot's last entry. ``held`` is the (term, index) of
+        our entry at that index, or ``None`` if we have none (Raft, Figure 13).
         """
         return held == snapshot
 
@@ -503,7 +503,7 @@ class Rules(ClientRules):
     ) -> Membership:
         """Return the membership to use after a snapshot replaced our log: the snapshot's.
 
-        Only mutants use ``own``, our previous membership, and whether that was committed.
+        Only mutants use ``own`` (our previous membership) and ``is_committed`` (its status).
         """
         del own, is_committed
         return stored
@@ -519,8 +519,8 @@ class Rules(ClientRules):
     def may_vote(self, term: Term, abstains: Term, *, recovering: bool) -> bool:
         """Return whether we may vote in ``term``.
 
-        We may not while recovering from a lost disk. Afterwards ``abstains`` is the last term in
-        which we may have cast a forgotten vote, and we vote only in later ones (PROTOCOL D8.6).
+        A node that lost its disk has forgotten its votes. So it does not vote while it recovers,
+        and later only in terms above ``abstains``, the term in which it recovered (PROTOCOL D8.6).
         """
         return not recovering and term > abstains
 
@@ -558,8 +558,8 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether to accept a message of a node that, as far as we know, is not a member.
 
-        It may have been added by an entry that we lack, so we accept it if its highest term
-        (``seen``) is not above ours (Ongaro 2014, 4.1). It may also have been removed, and must not
+        The sender may have been added by an entry that we lack, so we accept the message if its
+        highest term (``seen``) is not above ours (Ongaro 2014, 4.1). But a removed node must not
         depose a live leader (4.2.3). So we accept a higher term only if there is no live leader,
         and the sender's log end (``said_last``) is newer than ours (PROTOCOL D12).
         """

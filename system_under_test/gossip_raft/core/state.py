@@ -66,7 +66,8 @@ class Role(Enum):
 class Outbox:
     """The trace events and messages that the node hands to its host with the next effects.
 
-    Messages are still (target, request ID, body); the term and gossip are added when they leave.
+    A message waits here as (target, request ID, body). The term and gossip are added when it is
+    sent.
     """
 
     def __init__(self, incarnation: Incarnation) -> None:
@@ -105,8 +106,8 @@ class NodeState:
        ``take_persist`` has been written. No message is sent before then.
     4. ``log.base.index`` <= ``snapshot.position.index`` <= ``applied``.
     5. ``membership`` is the one in force: the latest in the log, committed or not (Ongaro 2014,
-       4.1). ``peers`` are all other members. If this node is not a member itself, they also include
-       the initial members in ``config.members``.
+       4.1). ``peers`` are all other members. If this node is not a member itself, ``peers`` also
+       includes the initial members in ``config.members``.
     """
 
     def __init__(
@@ -290,7 +291,7 @@ class NodeState:
     # --- snapshots ---------------------------------------------------------------
 
     def note_applied(self, entry: Entry, digest: int) -> None:
-        """Note that ``entry``, which has ``digest``, was executed."""
+        """Record that ``entry`` was executed; ``digest`` is the hash of the entry."""
         self.applied = entry.index
         self.applied_digest = chain(self.applied_digest, entry.term, digest)
 
@@ -364,7 +365,7 @@ class NodeState:
     def supersede(self, incarnation: Incarnation) -> None:
         """Move on to the incarnation number after ``incarnation`` (PROTOCOL D8.6).
 
-        We used that number before we lost our disk, as a peer's gossip has just shown.
+        A peer's gossip has just shown that we already used ``incarnation`` before we lost our disk.
         """
         assert self.recovering
         self.incarnation = Incarnation(incarnation + 1)
@@ -439,7 +440,7 @@ class NodeState:
         return Persisted(term=self.term, vote=self.vote, last_term=last.term, last_index=last.index)
 
     def persisted(self) -> None:
-        assert self._in_flight is not None, "persisted() without a Persist"
+        assert self._in_flight is not None, "persisted() was called, but no write is under way"
         self.durable = self._in_flight
         self._in_flight = None
         self.learn_commit(self.committed_known)

@@ -69,7 +69,7 @@ class StateMachine:
                     return first
                 stale = Refused(
                     f"request {session.sequence} is outdated: {session.client} has already sent"
-                    f" {first.sequence}"
+                    f" request {first.sequence}"
                 )
                 return SessionAnswer(
                     session.sequence,
@@ -208,7 +208,7 @@ def _increment(store: Store, key: str, by: int) -> Result:
 
 
 def _sequence(store: Store, key: str) -> tuple[Scalar, ...] | None:
-    """Return the list, queue or set at ``key``; ``None`` if the key holds something else."""
+    """Return the list, queue or set at ``key``: ``()`` if absent, ``None`` if it is a scalar."""
     held = store.get(key)
     if held is None:
         return ()

@@ -185,7 +185,7 @@ APPLIED: Final = Executed()
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """The permanent identity of one request of one client (Ongaro 2014, 6.3)."""
+    """The ID of one request of one client, which stays the same in retries (Ongaro 2014, 6.3)."""
 
     client: ClientId
     sequence: int
@@ -209,7 +209,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Compacted:
-    """The number of old ``Raw`` commands dropped to save space, and the log index of the last."""
+    """The ``Raw`` commands dropped to save space: their number, and the newest one's log index."""
 
     index: LogIndex
     commands: int
@@ -226,8 +226,8 @@ class HardState:
     index that was reached, never newer.
 
     ``recovering`` says that this node lost its disk: it neither votes nor counts towards quorums
-    until it has caught up (PROTOCOL rule 12). ``abstains`` is the last term in which it may have
-    cast a vote that it has forgotten; it votes only in later terms.
+    until it has caught up (PROTOCOL rule 12). Having forgotten its votes, it then votes only in
+    terms above ``abstains``, the term in which it recovered.
     """
 
     incarnation: Incarnation = Incarnation(0)

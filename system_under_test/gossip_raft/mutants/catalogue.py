@@ -38,22 +38,23 @@ CATALOGUE: Final[Mapping[str, Mutant]] = MappingProxyType(
 
 ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "S17": "A client forges a term or an index. Our requests have no field for them, and"
-        " malformed messages are refused, as test_hostile_messages.py checks.",
-        "S19": "A commit stalls because a follower's report of its log position was lost. Our"
-        " nodes repeat their position in every message, as the transcript"
+        "S17": "Bug: a client forges a term or an index. Ruled out: our requests have no field for"
+        " them, and malformed messages are refused, as test_hostile_messages.py checks.",
+        "S19": "Bug: a commit stalls because a follower's report of its log position was lost."
+        " Ruled out: our nodes repeat their position in every message, as the transcript"
         " lost_messages_stall_nothing checks.",
-        "S25": "A node blocks in a sleep. Our node's logic has no I/O or clock, and a test in"
-        " tests/tidy rejects time.sleep anywhere in Hearsay's source.",
-        "S28": "Nodes compare times from each other's clocks. Our gossip carries no timestamps: a"
-        " node measures the age of news from its arrival, as test_gossip.py checks.",
-        "S31": "A client depends on a single node. Our clients know all nodes and ask the next"
-        " when one is down, as test_client_session.py checks.",
-        "R25": "A test harness counts a time-out as a failure. Hearsay always records a time-out"
-        " as indeterminate, as the tests of the driver check.",
-        "R27": "Nodes disagree on when a client's session (their record of its requests, kept to"
-        " detect repeats) expires. Our sessions never expire, so their table grows with the number"
-        " of clients.",
+        "S25": "Bug: a node blocks in a sleep. Ruled out: our node's logic has no I/O or clock, and"
+        " a test in tests/tidy rejects time.sleep anywhere in Hearsay's source.",
+        "S28": "Bug: nodes compare times from each other's clocks. Ruled out: our gossip carries no"
+        " timestamps, and a node uses only its own clock to tell how long ago gossip arrived, as"
+        " test_gossip.py checks.",
+        "S31": "Bug: a client depends on a single node. Ruled out: our clients know all nodes and"
+        " ask the next when one is down, as test_client_session.py checks.",
+        "R25": "Bug: a test harness counts a time-out as a failure. Ruled out: Hearsay always"
+        " records a time-out as indeterminate, as the tests of the driver check.",
+        "R27": "Bug: nodes disagree on when a client's session expires. (A session is the record by"
+        " which nodes recognize a repeated request.) Ruled out: our sessions never expire. The"
+        " price is that the session table grows with the number of clients.",
     }
 )
 """Known bugs that have no mutant, because our node cannot have them.
@@ -64,9 +65,10 @@ Each text states the bug, and then what prevents it.
 MISSED: Final[Mapping[str, str]] = MappingProxyType(
     {
         "answers-without-term": "The buggy leader overlooks a new term in answers, but not in"
-        " requests. So after it is deposed, it must get answers to its heartbeats, but no request."
-        " The window is short: the old leader steps down at about the time when a new one can first"
-        " be elected. An earlier version of the random search found the bug once.",
+        " requests. So the bug shows only if a deposed leader gets answers to its heartbeats, but"
+        " no request from another node. The window is short: the old leader steps down at about"
+        " the time when a new one can first be elected. An earlier version of the hunt found the"
+        " bug once.",
         "former-leader-postpones": "The bug shows only if three faults coincide: a former leader"
         " can send but not receive, its clock is slow, and its successor stays down for a long"
         " time.",
@@ -74,23 +76,24 @@ MISSED: Final[Mapping[str, str]] = MappingProxyType(
         " send but not receive, its clock is fast, and the leader stays down for a long time."
         " Also, Hearsay does not check availability while links are cut in only one direction.",
         "counts-any-term": "For the bug to show, a node must vote for a new leader, then pull an"
-        " entry from the old leader and confirm it to that leader, all before the old leader steps"
-        " down or learns of the new term. One run in 40 showed the bug when the runs combined"
-        " back-to-back isolations, large clock differences and lost heartbeat answers.",
+        " entry from the old leader and confirm it to the old leader, all before that leader steps"
+        " down or learns of the new term. In an experiment that combined back-to-back isolations,"
+        " large clock differences and lost heartbeat answers, one run in 40 showed the bug.",
         "adoption-is-a-vote": "For the bug to show, a voter must receive an entry from the old"
         " leader between a candidate's pre-vote and its real vote request. But the voter must also"
-        " have missed that leader's heartbeats for a whole election time-out, or it would refuse"
-        " to vote.",
-        "forgets-vote-for-leader": "For the bug to show, a rival's vote request must arrive after"
-        " the voter learns who won, but before it pulls the winner's first entry; after that, the"
-        " rival's log is too old to get a vote. Also, a voter that gets the winner's heartbeats"
-        " refuses all vote requests.",
+        " have missed that leader's heartbeats for a whole election time-out, because a node"
+        " refuses to vote while it hears a leader.",
+        "forgets-vote-for-leader": "The bug shows only if the loser of an election asks for a vote"
+        " within a short window. The voter must already know who won, but must not yet have pulled"
+        " the winner's first entry; after that, it would reject the loser's log as too old. The"
+        " voter must also have stopped getting the winner's heartbeats, because a node refuses to"
+        " vote while it hears a leader.",
         "read-outlives-leadership": "For the bug to show, a leader must be deposed while a read is"
         " pending, and be re-elected within the client's one-second time-out. Its successor must"
-        " also crash before announcing its commit point, or the read returns current data.",
-        "source-guard": "As for counts-any-term, a node must vote for a new leader and then still"
-        " pull an entry of the old leader. Here that entry must also come through an intermediate"
-        " node. An earlier version of the random search found the bug once.",
+        " also crash before announcing its commit point; otherwise the read returns current data.",
+        "source-guard": "As with counts-any-term, a node must vote for a new leader and then still"
+        " pull an entry of the old leader. In addition, that entry must come through an"
+        " intermediate node. An earlier version of the hunt found the bug once.",
     }
 )
 """The bugs that random runs miss, each with the rare circumstances that it needs to show."""

@@ -1,4 +1,4 @@
-"""Planted bugs in what clients are told."""
+"""Planted bugs in how nodes answer their clients."""
 
 from __future__ import annotations
 
@@ -55,10 +55,11 @@ class ReadsUnconfirmed(Rules):
 class LeaseIgnoresDrift(Rules):
     """The leader relies on its lease as if all clocks ran equally fast.
 
-    Mechanism: the lease is as long as the promise it rests on, with no margin for clock drift.
+    Mechanism: the leader's lease lasts for the full time for which followers promise not to vote,
+        with no margin for clock drift.
     Seen: TiKV issue 964.
-    Needs: reads by lease, and a leader with a slow clock (within the stated drift) that is cut off
-        just before another is elected.
+    Needs: reads by lease, and a leader with a slow clock (within the configured drift) that is cut
+        off just before another is elected.
     Revealed by: stale reads.
     """
 
@@ -127,8 +128,8 @@ class SaysExecuted(Rules):
 class AnswersByIndex(Rules):
     """The node answers a request as soon as any entry is applied at the request's index.
 
-    Mechanism: requests under way are remembered by index, and kept when leadership ends. (Raft's
-        student guide warns of it: an index is not an identity.)
+    Mechanism: requests under way are remembered by index, and kept when leadership ends. (As Raft's
+        student guide warns, an index does not identify a request.)
     Needs: a leader that is cut off with a request under way, and another entry at its index.
     Revealed by: answers by nodes that no longer lead; lost writes.
     """
@@ -220,7 +221,7 @@ MUTANTS = (
     Mutant(
         name="stale-read",
         ids=("R24",),
-        summary="Any node answers linearizable reads from its applied state.",
+        summary="Every node answers linearizable reads from its own state, which may be stale.",
         breaks=("linearizability",),
         revealed_by=("linearizability",),
         rules=ServesStaleReads,
@@ -339,7 +340,7 @@ MUTANTS = (
     Mutant(
         name="read-outlives-leadership",
         ids=("N12",),
-        summary="A re-elected leader answers a pending read using its old term's commit index.",
+        summary="A re-elected leader answers a pending read at an earlier term's commit index.",
         breaks=("linearizability",),
         needs=(
             Need.READS,
@@ -353,7 +354,7 @@ MUTANTS = (
     Mutant(
         name="forwards-as-new",
         ids=("R26",),
-        summary="A follower forwards a request under another client's name.",
+        summary="A follower forwards a request with a new ID, so a retry is not recognized.",
         breaks=("exactly once",),
         needs=(
             Need.GATEWAY,

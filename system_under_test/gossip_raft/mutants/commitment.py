@@ -18,8 +18,8 @@ from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 class CommitsAlone(Rules):
     """The leader commits what it holds itself, without waiting for a majority.
 
-    Mechanism: the leader commits up to the highest log position that any node holds, including its
-        own. This is the extreme form of a quorum that is too small.
+    Mechanism: an entry counts as committed once any one node holds it, even if that is the leader.
+        This is the extreme form of a quorum that is too small.
     Seen: the original implementation of gossip-Raft.
     Needs: a leader that is killed or cut off after an acknowledgement, and comes back.
     Revealed by: lost writes; a committed entry truncated; two entries committed at one index.
@@ -36,9 +36,9 @@ class CountsAnyTerm(Rules):
     """The leader counts nodes toward a commit without checking which term they are in.
 
     Mechanism: nodes report their last log position to the leader, but without their current term.
-        So a deposed leader does not step down, and counts a node that pulled its entries after
-        voting in a newer term. (A leader that merges a gossip record before it adopts the record's
-        term has the same bug for a moment.)
+        So a deposed leader does not step down, and counts acknowledgements from nodes that have
+        already voted in a newer term. (A leader that merges a gossip record before it adopts the
+        record's term has the same bug for a moment.)
     Seen: MongoDB SERVER-22136, the original implementation of gossip-Raft.
     Needs: a new leader cut off from a voter that still reaches the old leader.
     Revealed by: leader completeness; a committed entry truncated; lost writes.
@@ -59,7 +59,7 @@ class GuardsSourceInstead(CountsAnyTerm):
     Mechanism: as in CountsAnyTerm, nodes report their log positions to the leader without their
         term. The added check covers only the direct sync source. If that source is already in the
         new term, it can still pass on the deposed leader's entries.
-    Seen: model checking, which finds no violation with only three nodes.
+    Seen: model checking; a model with only three nodes does not show the bug.
     Needs: five nodes, chaining and a partition.
     Revealed by: the same as CountsAnyTerm.
     """
@@ -179,8 +179,8 @@ class AppliesUncommitted(Rules):
     Mechanism: whatever was pulled counts as committed, and no commit index is kept.
     Seen: the original implementation of gossip-Raft.
     Needs: a leader cut off with entries that only one follower has.
-    Revealed by: the commit rule; state-machine safety; the node stops when it would have to
-        truncate applied entries.
+    Revealed by: commits without a majority; state-machine safety; a node that stops itself rather
+        than truncate applied entries.
     """
 
     def commit_from_source(self, commit: LogIndex, last: LogIndex) -> LogIndex:
@@ -228,7 +228,7 @@ MUTANTS = (
     Mutant(
         name="source-guard",
         ids=("M02",),
-        summary="Like counts-any-term, with a failed fix: nodes refuse sources in lower terms.",
+        summary="A failed fix of counts-any-term: nodes just refuse sync sources in lower terms.",
         breaks=("leader completeness",),
         needs=(Need.PARTITION,),
         nodes_min=5,
@@ -246,7 +246,7 @@ MUTANTS = (
     Mutant(
         name="old-term-commit",
         ids=("S05",),
-        summary="The leader commits entries of earlier terms by counting (Figure 8).",
+        summary="The leader commits an earlier term's entry once a majority has it (Raft 5.4.2).",
         breaks=("leader completeness",),
         needs=(
             Need.PARTITION,
@@ -260,7 +260,7 @@ MUTANTS = (
     Mutant(
         name="any-branch-commit",
         ids=("M03",),
-        summary="A node adopts a commit point from gossip although its own log differs there.",
+        summary="A node adopts a commit point although its own entry at that index is different.",
         breaks=("state-machine safety",),
         needs=(Need.PARTITION,),
         revealed_by=(
@@ -288,7 +288,7 @@ MUTANTS = (
     Mutant(
         name="whole-batch-commit",
         ids=("S18",),
-        summary="The leader counts a follower that has part of a batch as if it had all of it.",
+        summary="The leader commits as if a follower with part of a batch had all of it.",
         breaks=("leader completeness", "durability"),
         needs=(Need.SMALL_BATCHES,),
         revealed_by=(

@@ -31,7 +31,7 @@ class _Around:
 
 
 class _InOrder(_Around):
-    """Storage that accepts writes while another is under way, and passes them on one by one."""
+    """Storage that queues overlapping writes, and passes them on one by one."""
 
     def __init__(self, storage: Storage) -> None:
         super().__init__(storage)
@@ -88,7 +88,7 @@ class NothingOnDisk(_Around):
 
 
 class ReportsBeforeSync(_InOrder):
-    """The node reports entries that are not yet on disk.
+    """The node tells the leader that it has entries before they are on disk.
 
     Mechanism: it starts the write and does not wait for the end.
     Needs: a crash during a sync.
@@ -106,7 +106,7 @@ class ReportsBeforeSync(_InOrder):
 class VotesBeforeSync(_InOrder):
     """The node announces its vote before the vote is on disk.
 
-    Mechanism: it does not wait for writes that hold no entries.
+    Mechanism: it waits only for writes that hold entries, and the write of a vote holds none.
     Needs: a crash during a sync, and another candidate in the same term.
     Revealed by: terms that go back; two votes in a term.
     """
@@ -122,9 +122,9 @@ class VotesBeforeSync(_InOrder):
 class SkipsSync(_Around):
     """The node acknowledges writes without a sync, so the last few are in memory only.
 
-    Mechanism: the operating system usually flushes such writes later, so only a power loss shows
-        the bug. This mutant buffers them itself and flushes at every eighth write, so a crash is
-        enough.
+    Mechanism: in real systems, the operating system usually flushes such writes later, so only a
+        power loss shows the bug. This mutant buffers them itself and flushes at every eighth write,
+        so a crash is enough.
     Seen: RobustMQ pull request 2039.
     Needs: a crash.
     Revealed by: a log that lost durable entries; lost writes.
@@ -171,7 +171,7 @@ class TruncationNotSynced(_Around):
 
     Mechanism: the truncation is noted in memory, while the old tail is still on disk.
     Needs: a crash between a rollback and the next entry.
-    Revealed by: a tail that comes back after it was given up.
+    Revealed by: truncated entries that are back after a restart.
     """
 
     def __init__(self, storage: Storage) -> None:
@@ -196,7 +196,7 @@ class TornTailAccepted(_Around):
         mutant writes the last entry twice: first without its commands, then whole. A crash in
         between leaves the incomplete entry.
     Needs: a crash in the middle of a write.
-    Revealed by: a log that the node never had; log matching.
+    Revealed by: a log that differs after a restart from what was written; log matching.
     """
 
     def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
@@ -252,8 +252,8 @@ class VotesInTwoSteps(_Around):
 
     Mechanism: a crash between the steps leaves the new term on disk with the vote of the old term.
         If the old term's candidate asks for a vote in the new term, the node believes that it has
-        already voted for it, and confirms the vote without comparing logs (``GrantsRepetitions``).
-        Skipping that comparison is harmless by itself, and so are the two steps.
+        already granted that vote, and confirms it without comparing logs (``GrantsRepetitions``).
+        Only the two flaws together do harm.
     Seen: hashicorp/raft issue 661.
     Needs: a crash between two writes, and a candidate that campaigns twice.
     Revealed by: leader completeness; lost writes.
@@ -320,8 +320,8 @@ class CutsAtDamage(ForgetsTheWipe):
     """The node mistakes damage in the middle of its log for an unfinished write at the end.
 
     Mechanism: everything from the first bad checksum on is cut off, acknowledged or not (Alagappan
-        et al., FAST 2018). Some disks discard a damaged log entirely before this mutant sees it.
-        The node then ignores that loss, as in ``ForgetsTheWipe``.
+        et al., FAST 2018). If the storage has already discarded the whole damaged log, the node
+        ignores that loss instead, as in ``ForgetsTheWipe``.
     Seen: Camunda issue 6098.
     Needs: a damaged record and a restart.
     Revealed by: a log that lost durable entries; leader completeness.
@@ -370,7 +370,7 @@ MUTANTS = (
     Mutant(
         name="reports-before-sync",
         ids=("M12",),
-        summary="A node reports entries before they are on its disk.",
+        summary="A node tells the leader that it has entries before they are on its disk.",
         breaks=("durability", "leader completeness"),
         needs=(Need.CRASH,),
         revealed_by=(
@@ -401,7 +401,7 @@ MUTANTS = (
     Mutant(
         name="vote-in-two-steps",
         ids=("N01",),
-        summary="A node writes a vote in two steps, so a crash between them changes the vote.",
+        summary="A node saves term and vote separately, so an old vote can count in a new term.",
         breaks=("leader completeness", "durability"),
         needs=(
             Need.CRASH,
@@ -420,7 +420,7 @@ MUTANTS = (
     Mutant(
         name="skips-sync",
         ids=("R01",),
-        summary="A node acknowledges writes without a sync.",
+        summary="A node acknowledges writes without syncing them to disk.",
         breaks=("durability", "leader completeness"),
         needs=(Need.POWER_LOSS,),
         revealed_by=(
@@ -436,7 +436,7 @@ MUTANTS = (
     Mutant(
         name="believes-failed-sync",
         ids=("R02",),
-        summary="A node treats a failed sync as a successful one.",
+        summary="A node treats a failed disk sync as a successful one.",
         breaks=("durability", "leader completeness"),
         needs=(
             Need.DISK_ERROR,
@@ -505,7 +505,7 @@ MUTANTS = (
     Mutant(
         name="snapshot-in-place",
         ids=("R08",),
-        summary="A node writes a snapshot over the previous one.",
+        summary="A node overwrites its snapshot in place, so a crash can leave it half written.",
         breaks=("recovery",),
         needs=(
             Need.COMPACTION,

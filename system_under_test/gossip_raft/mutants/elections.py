@@ -102,8 +102,8 @@ class CountsStaleVotes(Rules):
 
     Mechanism: neither the term of an answer nor the request it belongs to is compared with the
         election under way.
-    Seen: the original implementation of gossip-Raft, where a candidate's term changed under a
-        running election.
+    Seen: the original implementation of gossip-Raft, where a candidate's term changed during its
+        election.
     Needs: delayed answers, and two elections of the same candidate.
     Revealed by: a leader that no majority elected.
     """
@@ -124,7 +124,7 @@ class KeepsLeading(Rules):
         another node was elected.
     Seen: the original implementation of gossip-Raft.
     Needs: a candidate whose vote request reaches the leader.
-    Revealed by: log matching; commits of a node that was not elected in the term.
+    Revealed by: log matching; commits by a node that was not elected in the term.
     """
 
     def steps_down(self, message: Message, *, leads: bool) -> bool:
@@ -135,12 +135,12 @@ class HeartbeatSkipsRole(Rules):
     """The leader takes the higher term of a heartbeat, and goes on leading in that term.
 
     Mechanism: heartbeats are answered outside the main loop, so that a slow disk delays no answer.
-        The heartbeat handler changes the term while the main loop is handling a request, so that
-        request's entry is written with the term of another leader.
+        The heartbeat handler changes the term while the main loop is handling a request. The entry
+        for that request is then written with the term of another leader.
     Seen: hashicorp/raft issue 695, found by Antithesis.
     Needs: a leader that was cut off, and first learns of the new term from a heartbeat of the new
         leader.
-    Revealed by: two entries with one term and one index; commits of a node that was not elected in
+    Revealed by: two entries with one term and one index; commits by a node that was not elected in
         the term.
     """
 
@@ -151,8 +151,8 @@ class HeartbeatSkipsRole(Rules):
 class IgnoresTermsOfAnswers(Rules):
     """The leader ignores the terms of answers.
 
-    Mechanism: a deposed leader mistakes the answers to its heartbeats for the agreement of its
-        followers, although they are in a later term by now.
+    Mechanism: a deposed leader takes any answer to its heartbeats as confirmation that it still
+        leads, even if the sender is in a later term by now.
     Seen: the original implementation of gossip-Raft.
     Needs: a deposed leader that gets answers to its own requests, but no requests from other nodes.
     Revealed by: stale reads.
@@ -174,7 +174,7 @@ class NeverElectsAgain(Rules):
     Mechanism: nobody watches the leader after the first election.
     Seen: the original implementation of gossip-Raft.
     Needs: a leader that crashes or is cut off.
-    Revealed by: no leader.
+    Revealed by: a cluster that stays without a leader.
     """
 
     def minds_silence(self, term: Term) -> bool:
@@ -185,9 +185,10 @@ class WaitsForAll(Rules):
     """The candidate wins only if every node votes for it.
 
     Mechanism: it waits for all votes where a majority would do.
-    Seen: the original implementation of gossip-Raft, also at cluster startup.
+    Seen: the original implementation of gossip-Raft, where cluster startup also waited for all
+        nodes.
     Needs: one node that is down.
-    Revealed by: no leader.
+    Revealed by: a cluster that stays without a leader.
     """
 
     def wins_election(self, votes: int, members: int) -> bool:
@@ -205,16 +206,17 @@ class CrashesWithoutLeader(Rules):
 
     def leader_hint(self, leader: NodeId | None) -> NodeId | None:
         if leader is None:
-            raise InvariantViolation("no leader to name")
+            raise InvariantViolation("cannot redirect the client: no leader is known")
         return leader
 
 
 class QuorumOffByOne(Rules):
     """The node treats half of the cluster as a majority.
 
-    Mechanism: the quorum is rounded down, or the configuration names fewer nodes than there are, so
-        two quorums need not share a node.
-    Seen: model checking; also in the configuration of the original implementation of gossip-Raft.
+    Mechanism: the quorum is rounded down, or computed from too small a cluster size, so two quorums
+        may have no node in common.
+    Seen: model checking; the original implementation of gossip-Raft, whose configuration had the
+        wrong number of nodes.
     Needs: a partition.
     Revealed by: two leaders in a term; commits without a majority.
     """
@@ -229,7 +231,7 @@ class BelievesOldNews(Rules):
     Mechanism: every mention of the leader postpones the election, not only a newer record, so nodes
         that gossip about a dead leader keep each other waiting.
     Needs: a leader that crashes.
-    Revealed by: no leader.
+    Revealed by: a cluster that stays without a leader.
     """
 
     def retelling_is_news(self) -> bool:
@@ -240,10 +242,10 @@ class WaitsForFormerLeader(Rules):
     """The node postpones an election when it hears of a leader of an earlier term.
 
     Mechanism: it checks that somebody leads, but not in which term.
-    Seen: pull request 32 of the project "butane oracles".
-    Needs: a leader that was deposed without learning of it and is still heard, while its successor
-        is down.
-    Revealed by: no leader for longer than timeouts allow.
+    Seen: a project named "butane oracles", pull request 32.
+    Needs: a deposed leader that keeps sending heartbeats because it does not know that it was
+        deposed, and a successor that is down.
+    Revealed by: a cluster without a leader for longer than timeouts allow.
     """
 
     def is_leader_evidence(self, record: GossipRecord, term: Term) -> bool:
@@ -284,7 +286,7 @@ class AnyRequestPostpones(Rules):
 
     Mechanism: the request itself is taken for a sign that somebody will lead.
     Needs: a candidate that cannot win but asks again and again.
-    Revealed by: no leader.
+    Revealed by: a cluster that stays without a leader.
     """
 
     def vote_request_postpones(self, *, granted: bool) -> bool:
@@ -297,9 +299,9 @@ class SameTimeout(Rules):
 
     Mechanism: the election timeout is not random, so nodes that start together split the votes
         again and again.
-    Seen: Raft 5.2 says why it must be random.
+    Seen: the Raft paper (5.2) explains why election time-outs must be random.
     Needs: nodes that start at the same time.
-    Revealed by: no leader.
+    Revealed by: a cluster that stays without a leader.
     """
 
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
@@ -346,7 +348,7 @@ MUTANTS = (
     Mutant(
         name="votes-twice",
         ids=("S08",),
-        summary="A node votes for every candidate of its term, even after voting for itself.",
+        summary="A node votes for every candidate in a term, even after voting for itself.",
         breaks=("one vote a term", "election safety"),
         needs=(Need.ELECTION,),
         revealed_by=(
@@ -496,7 +498,7 @@ MUTANTS = (
     Mutant(
         name="any-request-postpones",
         ids=("R17",),
-        summary="Nodes postpone an election even for a vote request that they refuse.",
+        summary="Nodes reset their election timer even when they refuse a vote request.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.PARTITION, Need.PEACE),
         nodes_min=5,

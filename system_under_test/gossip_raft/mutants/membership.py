@@ -13,10 +13,10 @@ class ChangesBeforeOwnCommit(Rules):
     """A new leader changes the membership before it has committed an entry of its own term.
 
     Mechanism: this is Raft's membership change as first published. The majorities of two changes,
-        begun by leaders of different terms, need not share a node (Ongaro 2015).
+        begun by leaders of different terms, may have no node in common (Ongaro 2015).
     Needs: a change appended by a leader that is cut off, another change by its successor, and the
         first leader elected again.
-    Revealed by: leader completeness; a committed entry truncated; the one-change rule.
+    Revealed by: leader completeness; a committed entry truncated; two membership changes at a time.
     """
 
     def may_change_membership(self, commit: Position, term: Term) -> bool:
@@ -27,10 +27,10 @@ class ChangesBeforeOwnCommit(Rules):
 class ChangesTwiceAtOnce(Rules):
     """The leader begins a membership change while another is not yet committed.
 
-    Mechanism: together the two changes affect two servers, and the majorities before and after need
-        not share a node (Ongaro 2014, 4.1).
+    Mechanism: together the two changes affect two servers, and the majorities before and after may
+        have no node in common (Ongaro 2014, 4.1).
     Needs: two changes in quick succession, and a partition.
-    Revealed by: the one-change rule; leader completeness.
+    Revealed by: two membership changes at a time; leader completeness.
     """
 
     def change_is_over(self, since: LogIndex, commit: LogIndex) -> bool:
@@ -55,10 +55,9 @@ class CountsTheRemoved(Rules):
 class StartsWithOldMembership(Rules):
     """The node restarts with the membership as of its stored commit point, which may be stale.
 
-    Mechanism: a change of the membership takes effect when it is committed, but the commit point
-        reaches the disk only with the next write of something else. A node that restarts two
-        membership changes behind can be elected by an old majority that does not overlap the
-        current one.
+    Mechanism: a change of the membership takes effect when it is committed, but the commit point is
+        saved only along with the next disk write. A node that restarts two membership changes
+        behind can be elected by an old majority that does not overlap the current one.
     Seen: etcd/raft issue 558.
     Needs: five nodes, two changes in one batch, a crash right after it, and a partition.
     Revealed by: leader completeness; lost writes.
@@ -72,8 +71,8 @@ class StartsWithOldMembership(Rules):
 class HandsOverTooEarly(Rules):
     """The leader asks its successor to campaign before the successor has caught up.
 
-    Mechanism: the wait of Ongaro 2014, 3.10 is missing. The others refuse their votes to a log that
-        is behind, so nobody leads.
+    Mechanism: a transfer of leadership must wait until the successor's log is complete (Ongaro
+        2014, 3.10). Here it does not, so the others refuse to vote, and nobody leads.
     Needs: a transfer under load to a lagging node.
     Revealed by: unavailability; writes under way are lost.
     """

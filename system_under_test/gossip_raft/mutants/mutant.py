@@ -1,4 +1,4 @@
-"""The description of a planted bug: wrong rules or wrong storage, and what they break."""
+"""The description of a planted bug: a wrong protocol rule or wrong storage, and what it breaks."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Need(Enum):
     CLOCK_DRIFT = "clocks that drift apart"
     PAUSE = "a paused process"
     COMPACTION = "a small snapshot threshold"
-    SMALL_BATCHES = "small batches"
+    SMALL_BATCHES = "small batches of entries"
     MEMBERSHIP = "membership changes"
     TRANSFER = "a transfer of leadership"
     RETRIES = "clients that repeat requests"
@@ -41,7 +41,7 @@ class Need(Enum):
     LEASE_READS = "reads by lease"
     GATEWAY = "requests that followers forward"
     OVERLOAD = "overload"
-    SHUNNED = "nodes that hear others, but not the leader"
+    SHUNNED = "nodes that hear others but not the leader"
     FLAPPING = "nodes that are cut off one right after the other"
     STRAGGLING = "messages delayed past an election"
     CHAINS = "nodes that pull from each other"
@@ -63,13 +63,14 @@ class Mutant:
         summary: The behavior of the wrong node, in one sentence.
         breaks: The names of the properties that the bug violates.
         ids: Its numbers in the catalogue of known bugs (docs/zoo.md).
-        needs: The conditions that a run needs to show the bug; empty if any run can show it.
+        needs: The faults, requests or settings that a run needs to show the bug; empty if any run
+            can show it.
         nodes_min: The size of the smallest cluster in which it does harm.
         revealed_by: The names of the checks that fail in its directed schedule. Each is a violated
             invariant (such as "one vote a term"), "linearizability", "claim" (an assertion written
             in the schedule), or "in-node assertion" (a node stopped itself).
         random: True if random runs find it in a reasonable time.
-        rules: Creates the rules for the ``Node``.
+        rules: Creates the ``Rules``, the object that makes the node's protocol decisions.
         storage: Wraps the storage that the ``Host`` is given.
     """
 

@@ -26,36 +26,39 @@ The cluster's protocol, *gossip-Raft*, is Raft with two changes. Each follower
 [pulls](glossary.md#pull) entries from another node, its *sync source*, and reports its log position
 so that the leader can commit. And heartbeats spread by [gossip](glossary.md#gossip).
 
-The correct node contains no code for the bugs: a mutant overrides one of its rules
-(`core/rules.py`), or wraps its storage. Hearsay shows a bug in three ways:
+The correct node contains no code for the bugs: a mutant overrides one of the protocol's rules
+(`core/rules.py`), or wraps the node's storage. Hearsay shows a bug in three ways:
 
 - **A [directed schedule](directed.md)** is a hand-written script that triggers the bug, but does no
-  harm to correct nodes. All {all} bugs have one; their names in the table link to it.
-- **A hunt** makes random [simulated runs](glossary.md#simulated-run) until one catches the bug, for
-  at most 60 s (bugs N01 to N18 had one hunt of 10 s each). Three out of four runs are
-  [adapted](exploration.md#hunting-a-certain-bug) to what the bug needs. A failing run counts only
-  if it is valid with correct nodes. Hunts found {random} bugs (`hearsay zoo`, last on 2026-12-25;
-  `index-only-vote` took more than one hunt).
+  harm to correct nodes. In the table, the name of each of the {all} bugs links to its schedule.
+- **A hunt** makes random [simulated runs](glossary.md#simulated-run) until one catches the bug or
+  60 s are up. Three out of four runs are [adapted](exploration.md#hunting-a-certain-bug) to the
+  conditions that trigger the bug. A failing run counts only if the same run passes with correct
+  nodes. `hearsay zoo` runs the hunts, and finds {random} bugs. When we last checked (2026-12-25),
+  one hunt was enough for each of them except `index-only-vote`.
 - **Live runs** use real processes. We tried 37 bugs for 10 s each (2026-11-28), caught 22, and had
   no false alarms. The other 15 need races or lost writes, which occur in few runs.
 
 | column | meaning |
 |---|---|
-| catalogue | the bug's numbers in our list of known bugs, which is this page. S = from the \
-"original implementation", an earlier one of gossip-Raft; M = specific to pulling and gossip; \
+| catalogue | our IDs for the known bugs that the mutant reproduces. S = found in an earlier \
+implementation of gossip-Raft, called the "original implementation" below; M = specific to \
+pulling and gossip; \
 R = possible in any Raft; N = found in real systems since 2023 |
 | seen | the system, issue or study in which the bug was seen, if we know of one |
 | needs | the conditions that trigger the bug; "no other faults" means an otherwise calm cluster |
 | nodes | the cluster size needed to show the bug |
-| revealed by | what its directed schedule violates: a Raft [invariant](glossary.md#invariant), \
-`linearizability` of what clients saw, an `in-node assertion` with which a node stops itself, or \
-a `claim`: an assertion written in the schedule, such as "there is a leader" |
-| random | the runs and CPU time needed to catch the bug ({hunts}); "no" if most hunts missed it |
-| by | the checker that first caught it in a hunt, and its finding; "unexpected death" means \
-that a node ended although no fault stopped it |
-| live | whether `hearsay zoo --live` hunts it in live runs |
-| steps | the number of faults plus operations in the smallest simulated run that shows it; 0 if \
-starting the cluster is enough |
+| revealed by | the checks that fail in the bug's directed schedule. Most are Raft \
+[invariants](glossary.md#invariant), or `linearizability` of what clients saw. An \
+`in-node assertion` is a node's check of its own state. A `claim` is an assertion written in the \
+schedule, such as "there is a leader" |
+| random | the runs and CPU time that a hunt needs to catch the bug ({hunts}), or "no" if hunts \
+miss it. Bugs N01 to N18 were measured in a single hunt of 10 s each |
+| by | the checker that caught the bug in the hunts, and its most frequent finding; "unexpected \
+death" means that a node ended although no fault stopped it |
+| live | whether `hearsay zoo --live` hunts the bug in live runs |
+| steps | the number of faults plus operations in the smallest failing simulated run that we \
+found; 0 if starting the cluster is enough to show the bug |
 """
 
 _HEAD = (
@@ -66,11 +69,11 @@ _HEAD = (
 _MISSED = """\
 ## Missed by random runs
 
-`hearsay explore --bug NAME` finds {explored} of these {missed} bugs by trying [every order of
-events](exhaustive.md) in a small cluster. Together with the hunts, that makes {found} of {all};
-the other {unfound} need their directed schedule.
+Hunts miss the {missed} bugs below. `hearsay explore --bug NAME` finds {explored} of them by trying
+[every order of events](exhaustive.md) in a small cluster. In all, {found} of the {all} bugs are
+found automatically; the other {unfound} need their hand-written schedule.
 
-| bug | why random runs miss it | steps that `hearsay explore` needs (empty: not found) |
+| bug | why random runs miss it | length of the schedule that `hearsay explore` finds, if any |
 |---|---|---|"""
 
 _SIMULATED = """\
@@ -84,15 +87,15 @@ _SIMULATED = """\
 _ELSEWHERE = """\
 ## Known bugs that have no mutant
 
-No mutant can have these bugs: the node's design rules them out, or they lie outside the node.
+These bugs have no mutant, because the node's design rules them out or they are not bugs of a node.
 
-| number in the catalogue | the bug, and what prevents it |
+| catalogue | the bug, and what prevents it |
 |---|---|"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hunted:
-    """The result of ``hunts`` random hunts for one bug, of which ``caught`` found it.
+    """The result of the random hunts for one bug: their number, and how many ``caught`` it.
 
     ``runs`` and ``cpu_s`` are the median number of runs and of CPU seconds per hunt.
     """
@@ -113,10 +116,10 @@ class Hunted:
 def zoo_page(
     steps: Mapping[str, int], hunted: Mapping[str, Hunted], not_live: Mapping[str, str]
 ) -> str:
-    """Return docs/zoo.md as Markdown: tables of the mutants, and of known bugs without one.
+    """Return docs/zoo.md as Markdown: tables of the mutants, and of known bugs with no mutant.
 
     Args:
-        steps: The number of steps in the shrunk run of each bug that has one.
+        steps: The number of faults plus operations in each bug's shrunk run, if it has one.
         hunted: The result of the random hunts for each bug.
         not_live: The bugs that are not hunted in live clusters, each with the reason.
     """
@@ -128,7 +131,7 @@ def zoo_page(
         "explored": len(EXPLORED),
         "found": len(CATALOGUE) - len(MISSED) + len(EXPLORED),
         "unfound": len(MISSED) - len(EXPLORED),
-        "hunts": "in one hunt" if most == 1 else f"median runs and time over {most} hunts",
+        "hunts": "in one hunt" if most == 1 else f"medians of {most} hunts",
     }
     return "\n".join(
         [

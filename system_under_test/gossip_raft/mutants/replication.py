@@ -27,8 +27,8 @@ class MergesByField(Rules):
     """The node merges gossip records field by field, taking the greater value of each.
 
     Mechanism: a gossip record holds the term and index of a node's last log entry. The merged
-        record names an entry that the node never had: the term of the newer record with the index
-        of the older one.
+        record names an entry that the node never had: the term from after a truncation, with the
+        higher index from before it.
     Needs: a node that truncates many entries, and then pulls only a few from the new leader.
     Revealed by: leader completeness; a committed entry lost.
     """
@@ -48,8 +48,8 @@ class TruncatesOnMismatch(Rules):
         only be behind.
     Seen: model checking.
     Needs: a source that lags.
-    Revealed by: entries that a node reported to the leader and then lost; the node stops, because
-        it would truncate below its commit index.
+    Revealed by: entries that a node reported to the leader and then lost; a node that stops itself
+        rather than truncate below its commit index.
     """
 
     def may_truncate(self, own_last: Position, source_last: Position) -> bool:
@@ -77,8 +77,8 @@ class IgnoresIncarnation(Rules):
     """The node picks the newer of two gossip records by their counters, ignoring incarnations.
 
     Mechanism: each node numbers the gossip records about itself with a counter, which starts again
-        at every restart. So the others keep its record from before the restart. If it has lost its
-        disk, the entries that it lost still count towards commits.
+        at every restart. So the others keep its record from before the restart. If the restarted
+        node has lost its disk, the entries that it lost still count towards commits.
     Needs: a restart; for data to be lost, also a wiped disk.
     Revealed by: a commit that no majority holds; leader completeness.
     """
@@ -106,7 +106,7 @@ class NeverRollsBack(Rules):
 
     Mechanism: there is no rollback, so a node that diverged once never takes part again.
     Seen: the original implementation of gossip-Raft.
-    Needs: a leader cut off with entries of its own.
+    Needs: a leader cut off with uncommitted entries.
     Revealed by: nodes that never converge.
     """
 
@@ -134,8 +134,8 @@ class TakesLastTwice(Rules):
 class FirstIndexIsNone(Rules):
     """The sync source refuses the pull of a follower whose log holds exactly one entry.
 
-    Mechanism: the first entry has the index 0 in a list, which Python takes for false, so the
-        follower is refused.
+    Mechanism: the first entry has the list index 0, and Python treats 0 as false, so the follower
+        is refused.
     Seen: the original implementation of gossip-Raft.
     Needs: batches of one entry.
     Revealed by: nodes that never converge.
@@ -147,11 +147,11 @@ class FirstIndexIsNone(Rules):
 
 
 class WrapsEmptyAnew(Rules):
-    """The follower changes the client session of a pulled entry if its content is ``{}``.
+    """The follower gives a pulled entry a new session if the client wrote an empty JSON object.
 
-    Mechanism: an entry is identified by the session (client and sequence number) that wrote it.
-        Python takes ``{}`` for false, so such an entry seems to have no session, and gets a new
-        one.
+    Mechanism: an entry is identified by the session (client and sequence number) that wrote it. The
+        follower tests the entry's content for truth to see whether it is already wrapped with a
+        session. Python treats ``{}`` as false, so the entry is wrapped again.
     Seen: the original implementation of gossip-Raft.
     Needs: a client that writes ``{}``.
     Revealed by: log matching.
@@ -167,12 +167,12 @@ class WrapsEmptyAnew(Rules):
 
 
 class UnlimitedBatches(Rules):
-    """The source answers a pull with its whole backlog.
+    """The sync source answers a pull with all entries that the puller lacks.
 
     Mechanism: batches have no limit, so a long backlog outgrows the largest message, again and
         again.
     Seen: the original implementation of gossip-Raft; raft-grpc-transport pull request 9.
-    Needs: a node that was away while much was written, and a transport that limits messages.
+    Needs: a node that was away while much was written, and a transport that limits message size.
     Revealed by: a node that never converges.
     """
 
@@ -189,7 +189,7 @@ class TrustsOldMatch(Rules):
         entries and the new commit point, as if they continued the follower's log.
     Seen: hashicorp/raft.
     Needs: five nodes; a leader that is deposed and catches up with its successor, while a follower
-        that knows nothing of that waits for it.
+        that missed the election still waits for its answer.
     Revealed by: log matching; state-machine safety.
     """
 
@@ -207,7 +207,7 @@ class TakesNothingForMatch(Rules):
     Mechanism: the source mistakes "no such entry" for the beginning of the log, where there is
         nothing to compare. A puller whose log is longer than the source's is therefore told that
         the logs match, and keeps its divergent entries.
-    Seen: openraft issue 1795, where a disk error made the entry unreadable.
+    Seen: openraft issue 1795, where a disk error kept the leader from reading its own log.
     Needs: a deposed leader with a longer tail.
     Revealed by: the commit rule; state-machine safety.
     """
@@ -283,7 +283,7 @@ MUTANTS = (
     Mutant(
         name="truncate-on-mismatch",
         ids=("M06", "R20"),
-        summary="A node truncates its log because its source is behind.",
+        summary="A node truncates its own log when its sync source is merely behind.",
         breaks=("durability", "leader completeness"),
         needs=(
             Need.ELECTION,
@@ -297,7 +297,7 @@ MUTANTS = (
     Mutant(
         name="leader-rolls-back",
         ids=("M07",),
-        summary="A leader truncates its log because of a late answer to its own pull.",
+        summary="A leader truncates its log when a pull it sent as a follower is answered late.",
         breaks=("leader append-only",),
         needs=(
             Need.ELECTION,
@@ -341,7 +341,7 @@ MUTANTS = (
     Mutant(
         name="no-rollback",
         ids=("S13", "R19"),
-        summary="A node never drops uncommitted entries that the leader does not have.",
+        summary="A node keeps uncommitted entries even if they conflict with the leader's log.",
         breaks=("liveness",),
         needs=(
             Need.ELECTION,
@@ -374,7 +374,7 @@ MUTANTS = (
     Mutant(
         name="wraps-empty-anew",
         ids=("S16",),
-        summary="A follower changes the client session of a pulled entry whose content is {}.",
+        summary="A follower changes the request ID of pulled entries whose content is empty.",
         breaks=("log matching",),
         needs=(Need.EMPTY,),
         revealed_by=(
@@ -386,7 +386,7 @@ MUTANTS = (
     Mutant(
         name="unlimited-batch",
         ids=("S26",),
-        summary="A source answers a pull with its whole backlog, however large.",
+        summary="A sync source sends all missing entries in one answer, however large.",
         breaks=("liveness",),
         needs=(
             Need.PARTITION,
@@ -398,7 +398,7 @@ MUTANTS = (
     Mutant(
         name="trusts-old-match",
         ids=("N02",),
-        summary="A deposed leader answers an old pull, though its own log has changed meanwhile.",
+        summary="A deposed leader answers a waiting pull without rechecking that the logs match.",
         breaks=("log matching", "state-machine safety"),
         needs=(Need.PARTITION, Need.DELAY),
         nodes_min=5,
@@ -414,7 +414,7 @@ MUTANTS = (
     Mutant(
         name="nothing-to-compare",
         ids=("N10",),
-        summary="A source assumes that the logs match if it has no entry at the puller's index.",
+        summary="A sync source assumes that the logs match if the puller's log is longer.",
         breaks=("state-machine safety",),
         needs=(Need.ELECTION, Need.PARTITION),
         revealed_by=(

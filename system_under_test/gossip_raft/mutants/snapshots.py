@@ -46,8 +46,8 @@ class LeavesOutSessions(Rules):
     """The node takes snapshots without the table of sessions.
 
     Mechanism: only keys and values are treated as state.
-    Needs: three things in order: compaction; a restart or a follower far behind; a repeated
-        request.
+    Needs: a node that loads a snapshot (after a restart, or because it is far behind), and then a
+        repeated request.
     Revealed by: a request that takes effect twice; states that differ between nodes.
     """
 
@@ -114,8 +114,8 @@ class KeepsConflictingLog(Rules):
         again and again.
     Seen: hashicorp/raft issue 697, found by Antithesis.
     Needs: a node with a long tail that was never committed, and compaction.
-    Revealed by: a node that never converges. Hearsay's node stops itself instead, since it would
-        have to truncate below its commit index.
+    Revealed by: a node that stops itself rather than truncate below its commit index. (In
+        hashicorp/raft, the node never converged.)
     """
 
     def keeps_log(self, snapshot: Position, held: Position | None) -> bool:
@@ -124,7 +124,7 @@ class KeepsConflictingLog(Rules):
 
 
 class KeepsUncommittedMembership(Rules):
-    """The node keeps an uncommitted membership change in force after a snapshot has replaced it.
+    """The node keeps an uncommitted membership change after a snapshot has replaced its log.
 
     Mechanism: the uncommitted entry has a higher index than the entry that set the snapshot's
         membership, so it looks newer, although the snapshot has replaced it.
@@ -270,7 +270,7 @@ MUTANTS = (
     Mutant(
         name="keeps-uncommitted-membership",
         ids=("N08",),
-        summary="A node keeps an uncommitted membership change that a snapshot has replaced.",
+        summary="A node keeps an uncommitted membership change when a snapshot replaces its log.",
         breaks=("election safety", "leader completeness"),
         needs=(
             Need.MEMBERSHIP,

@@ -46,7 +46,7 @@ class ExecutesFirstOnly(Rules):
     """The node executes only the first command of a request, and reports success for all of them.
 
     Mechanism: the rest of the batch is dropped silently, on all nodes alike.
-    Seen: the kind of bug that Jepsen's bank test looks for: half of a transfer is missing.
+    Seen: Jepsen's bank test looks for such bugs, in which half of a transfer is missing.
     Needs: requests of several commands.
     Revealed by: sums that change; batches that are executed in part.
     """
@@ -80,8 +80,8 @@ class SkipsWhileStopping(Rules):
 class ReadsSkewed(Rules):
     """The later reads of a transaction see an older state than the first.
 
-    Mechanism: each read takes a snapshot of its own. This mutant imitates that: every read but the
-        first omits the newest element of the list that it reads.
+    Mechanism: the reads of a transaction do not share one snapshot. To make them disagree, this
+        mutant lets every read but the first omit the newest element of the list that it reads.
     Seen: TiDB 2.1.7: Jepsen 2019.
     Needs: transactions that read two lists while another transaction changes both.
     Revealed by: read skew (G-single).
@@ -93,7 +93,7 @@ class ReadsSkewed(Rules):
 
 
 class ReadsBeforeConcurrent(Rules):
-    """A transaction that writes misses the latest append to each list that it reads.
+    """A read-write transaction does not see the latest append to each list that it reads.
 
     Mechanism: this is a read-committed executor: nothing that a transaction read is locked, or
         validated when it writes.
@@ -124,7 +124,7 @@ def _backwards(command: LogCommand) -> LogCommand:
 
 
 def _without_lost(command: LogCommand, later: set[str]) -> LogCommand:
-    """Return ``command`` without the appends that a later append to the same key overwrites.
+    """Return ``command`` without the appends that the bug loses: all but the last to each key.
 
     Call this on a request's commands from last to first. The set ``later`` collects the keys that
     were appended to in the commands seen so far.
@@ -197,7 +197,7 @@ MUTANTS = (
     Mutant(
         name="read-committed",
         ids=("R32",),
-        summary="A transaction that writes does not see the latest writes before it.",
+        summary="A read-write transaction misses the latest append to each list that it reads.",
         breaks=("serializability",),
         needs=(Need.TRANSACTIONS,),
         revealed_by=("linearizability",),

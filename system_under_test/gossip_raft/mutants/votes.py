@@ -20,8 +20,8 @@ class AsksBeforeSync(Rules):
         safe only if a candidate never reuses a term.
     Seen: etcd/raft issue 551.
     Needs: a candidate that crashes after it has asked, and a late answer.
-    Revealed by: a position that is reported before it is on disk; a leader that lacks what is
-        committed.
+    Revealed by: a log position that is reported before it is on disk; a leader that lacks committed
+        entries.
     """
 
     def saves_first(self, bodies: Iterable[Body]) -> bool:
@@ -36,9 +36,9 @@ class TakesAdoptionForVote(Rules):
     """The node votes for a candidate as soon as it adopts the candidate's term.
 
     Mechanism: in openraft, term and vote are stored as one pair (term, candidate). A node that sees
-        a higher pair in a vote request adopts it before comparing the logs, and so has voted. The
-        pre-vote still compares the logs, so this matters only if the voter gets new entries between
-        the pre-vote and the vote.
+        a higher pair in a vote request adopts the pair before comparing the logs, which amounts to
+        a vote for that candidate. The pre-vote still compares the logs, so this matters only if the
+        voter gets new entries between the pre-vote and the vote.
     Seen: openraft pull request 1220, databend pull request 16175.
     Needs: a contested election, while the previous leader still commits.
     Revealed by: leader completeness; lost writes.
@@ -92,7 +92,7 @@ MUTANTS = (
     Mutant(
         name="asks-before-sync",
         ids=("N06",),
-        summary="A candidate asks for votes with a log and a term that are not on disk yet.",
+        summary="A candidate asks for votes before its log and its term are on disk.",
         breaks=("leader completeness", "durability"),
         needs=(Need.ELECTION,),
         revealed_by=(

@@ -99,13 +99,13 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--rebuild",
         action="store_true",
-        help="if the data are lost or damaged, fetch them from the other nodes",
+        help="fetch this node's data from the other nodes if they are lost or damaged",
     )
     parser.add_argument(
         "--faults",
         type=conditions_of,
         metavar="JSON",
-        help="for tests: impose these clock and disk faults, and obey commands on standard input",
+        help="for tests: start with the given clock and disk faults; read more on standard input",
     )
     parser.add_argument("--parent", type=int, metavar="PID", help=PARENT_HELP)
     return parser

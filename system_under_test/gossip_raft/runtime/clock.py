@@ -12,7 +12,7 @@ from hearsay.system_under_test.wrong_clock import WrongClock
 
 
 def seconds_since_1970() -> int:
-    """Return the Unix time in whole seconds: the new incarnation of a node that lost its disk."""
+    """Return the Unix time in seconds. A node that lost its disk uses it as its incarnation."""
     return int(time.time())
 
 

@@ -131,7 +131,7 @@ class NodeProcess:
         )
         self._conditions: list[MachineCondition] = []
         self._hindered: dict[MachineCondition, int | None] = {}
-        """The node's running count of slowed or failed file operations when each condition began.
+        """The number of file operations that faults had slowed or failed before each condition.
 
         This is the baseline for measuring a fault's effect. It is ``None`` if the node was paused
         and could not report it.
@@ -177,8 +177,8 @@ class NodeProcess:
     async def impose(self, condition: MachineCondition) -> Evidence:
         """Impose ``condition`` until it is lifted, even if the node is restarted meanwhile.
 
-        For a clock condition, return an ``Evidence`` of how far the clock is now off. The result is
-        empty for other conditions, and if the node is paused or not running.
+        For a clock condition, return an ``Evidence`` of how far the clock is now off. Return an
+        empty ``Evidence`` if the condition affects the disk, or the node is paused or not running.
         """
         self._conditions.append(condition)
         told = await self._suffer(Impose(condition))
@@ -201,7 +201,7 @@ class NodeProcess:
         if not told:
             ended = ends and not self.running
             return (
-                Evidence("the node had ended because of this fault", effect=True)
+                Evidence("the node had exited because of this fault", effect=True)
                 if ended
                 else Evidence()
             )

@@ -106,7 +106,8 @@ class Configuration:
         """Return the ``NodeConfig`` with which the protocol logic of ``node`` runs.
 
         Raises:
-            ConfigurationError: There is no such node, or the timing makes no sense.
+            ConfigurationError: There is no such node, or the timing or topology settings are
+                invalid.
         """
         self.address(node)
         overrides: dict[str, Any] = {
@@ -273,7 +274,7 @@ class _Object:
         return text
 
     def address(self) -> str:
-        """Read the field ``address`` of an object that has no other field."""
+        """Return the field ``address`` as host:port. Call this last: it rejects unknown fields."""
         text = self.text("address")
         self.done()
         matched = _ADDRESS.fullmatch(text)
@@ -282,13 +283,17 @@ class _Object:
         return f"{matched[1].lower()}:{int(matched[2])}"
 
     def directory(self, base: Path) -> Path:
-        """Return the field ``directory``, resolved against ``base``; reject any unread field."""
+        """Return the field ``directory`` as an absolute path, resolved against ``base``.
+
+        Call this last: it also calls ``done``, which rejects the object's remaining fields as
+        unknown.
+        """
         directory = base / self.text("directory")
         self.done()
         return directory.absolute()
 
     def done(self) -> None:
-        """Raise ``ConfigurationError`` if a field was never read, and so must be unknown."""
+        """Raise ``ConfigurationError`` for unknown fields: those that no method has read."""
         for name in self._unread:
             self.fail(name, "unknown field")
 
@@ -357,7 +362,7 @@ def _require_reachable(file: Path, parts: Mapping[str, str]) -> None:
 
 
 def _check_addresses(file: Path, places: Mapping[str, str], *, has_tls: bool) -> None:
-    """Refuse an address that is used twice, or that is not on loopback although TLS is off."""
+    """Refuse an address that is used twice. Without TLS, allow only loopback addresses."""
     taken: dict[str, str] = {}
     for place, address in places.items():
         if not is_allowed(address, has_tls=has_tls):

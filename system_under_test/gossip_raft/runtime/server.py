@@ -42,9 +42,9 @@ if TYPE_CHECKING:
     from hearsay.system_under_test.gossip_raft.runtime.monitoring.observation import Observation
 
 HAND_OVER_MAX_S: Final = 3.0
-"""The seconds that a stopping node may take to hand over leadership and finish its work.
+"""The time limit, in seconds, for a stopping node to hand over leadership and finish its work.
 
-It is shorter than the timeout after which ``ChildProcess.terminate`` kills the process.
+It must be shorter than the timeout after which ``ChildProcess.terminate`` kills the process.
 """
 
 log = logging.getLogger(__name__)
@@ -131,7 +131,7 @@ class NodeServer:
     def _observed(
         self, configuration: Configuration, storage: Storage
     ) -> tuple[Network, Storage, Recorder]:
-        """Return the host's network, storage and recorder, with metering if metrics are served."""
+        """Return the host's network, storage and trace recorder, wrapped for metrics if enabled."""
         self._observation: Observation | None = None
         recorder: Recorder = LoggedRecorder(self._recorder)
         if self._node not in configuration.metrics:

@@ -39,7 +39,7 @@ class SimulatedClient:
     """A simulated client, which runs one operation at a time; its clock is never faulty.
 
     A connection to a node that is down is refused, and one to a node that goes down breaks. The
-    session hears of both, as over gRPC.
+    client's ``ClientSession`` is told of both, as over gRPC.
 
     If ``forwarding`` is set, the client acts like the gateway: any node forwards its writes to the
     leader, and the leader acknowledges them directly to the client.
@@ -87,7 +87,7 @@ class SimulatedClient:
         self._obey(self._session.receive(message, self._scheduler.now))
 
     def _acknowledged(self, message: Message, told: AckEntries) -> None:
-        """Handle an ``AckEntries``, which identifies the write but not which attempt it answers."""
+        """Handle an ``AckEntries``, which may answer any attempt to send the pending write."""
         if self._writing is None or told.session != self._writing.session:
             return
         answer: Body = told.answer

@@ -50,9 +50,10 @@ FINISH_MAX_NS: Final = 3_000 * MS
 """The nanoseconds that ``terminate`` gives a node to finish its work."""
 LOOK_AGAIN_NS: Final = 50 * MS
 STARTS_TWICE: Final = 50
-"""A node crashes right after a start with probability ``WorldOptions.rare`` times this factor.
+"""The factor by which a crash right after a node starts is likelier than other rare events.
 
-``rare`` is a probability per message, and too small for something as infrequent as a start.
+Their probability, ``WorldOptions.rare``, is tuned for messages. Nodes start so seldom that without
+this factor hardly any run would have such a crash.
 """
 Trace = list[tuple[Nanos, TraceEvent]]
 """The trace of one node across restarts: (true virtual time, event) pairs in recorded order."""
@@ -85,8 +86,9 @@ class WorldOptions:
 
     ``node`` has the fields of ``NodeConfig`` that differ from its defaults. ``rare`` sets how
     often unusual events happen, such as a long delay of a message or a crash right after a node
-    starts (after FoundationDB's BUGGIFY); it is the probability per message. If ``forwarding`` is
-    set, clients let any node pass their writes on, as the gateway does.
+    starts (after FoundationDB's BUGGIFY); it is the probability per message, and is scaled up for
+    starts. If ``forwarding`` is set, clients let any node pass their writes on, as the gateway
+    does.
     """
 
     nodes: int = 3
@@ -101,8 +103,8 @@ class WorldOptions:
 class SimulatedCluster:
     """A cluster in virtual time, with every fault capability of ``system_under_test.control``.
 
-    Its coroutines never suspend. ``on_death`` is called with (node, status, last log lines) for
-    each node that ends unexpectedly.
+    Its coroutines never suspend, so they need no event loop. ``on_death`` is called with (node,
+    status, last log lines) for each node that ends unexpectedly.
     """
 
     def __init__(
@@ -374,7 +376,7 @@ class SimulatedCluster:
     def _obstacle(self, node: NodeId, *, stays: bool) -> str | None:
         """Return why it is unsafe to lose ``node``'s data, or ``None`` if it is safe.
 
-        ``stays`` is true if the node's disk is to be wiped, and false if the node is to be removed.
+        ``stays`` is true if the node remains a member with a wiped disk, false if it is removed.
         """
         running = [life.host.node.status for life in self.lives.values() if life.alive]
         sound = [one for one in self.nodes if self._is_sound(one)]
@@ -449,7 +451,7 @@ class SimulatedCluster:
             self._break_connections(node, self._clients)
 
     def _break_connections(self, node: NodeId, clients: Iterable[str]) -> int:
-        """Break the connections of ``clients`` to ``node``; return how many awaited an answer."""
+        """Break the connections of ``clients`` to ``node``; return how many had a call pending."""
         # Clients that hear of it may be closed, which changes ``_clients``: look them all up first.
         there = [self._clients[name] for name in clients if name in self._clients]
         return sum(client.connection_broke(node) for client in there)

@@ -38,13 +38,13 @@ _SAID: Final = (
     (Meddling.REORDER.value, "reordered", "request"),
     (Meddling.FAIL.value, "failed", "request"),
 )
-"""The wording of summaries, as rows of (counter name, verb, noun): "dropped 812 messages"."""
+"""The phrases for a fault's effect, as (counter name, verb, noun): "dropped 812 messages"."""
 
 
 def evidence_of(
     condition: Condition, before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[str]]
 ) -> Evidence:
-    """Describe the effect of ``condition``, from the link counters ``before`` and ``after`` it."""
+    """Describe the effect of ``condition`` by comparing link counters from its start and end."""
     did = [after[link] - before[link] for link in after]
     met = any(since[name] for since in did for name in _proofs(condition))
     return Evidence(summary(before, after), effect=True) if met else UNMET
@@ -68,7 +68,7 @@ def summary(before: Mapping[Link, Counter[str]], after: Mapping[Link, Counter[st
 
 
 def _proofs(condition: Condition) -> tuple[str, ...]:
-    """Return the counters that grow when ``condition`` affects a message or a connection."""
+    """Return the names of the link counters that grow when ``condition`` has an effect."""
     match condition:
         case Cut() | Flapping():
             return ("dropped",)

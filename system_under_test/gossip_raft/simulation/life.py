@@ -138,9 +138,9 @@ class Life:
         self._on_end(error)
 
     def _survives(self, moment: Moment) -> bool:
-        """Note that the node has reached ``moment``; return whether it is still alive.
+        """Note that the node has reached a possible crash point; return whether it is still alive.
 
-        If ``crash_at`` has scheduled a crash for this occurrence of the moment, the node crashes.
+        ``crash_at`` schedules a crash for the n-th time that the node reaches a given ``Moment``.
         """
         if self._crash_before is not None:
             awaited, count = self._crash_before

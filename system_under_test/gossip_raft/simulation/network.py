@@ -50,7 +50,7 @@ class Bounce(Protocol):
 HELD_UP: Final = 0.7
 HELD_UP_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
-"""These three constants describe the rare network events of ``WorldOptions.rare``.
+"""The longest time for which a rare network event (``WorldOptions.rare``) blocks a link.
 
 With probability ``HELD_UP``, a rare event delays one message by up to ``HELD_UP_MAX_NS``. Otherwise
 it makes the message's link drop everything for up to ``BURST_MAX_NS``.
@@ -61,15 +61,14 @@ QUEUE_MAX_NS: Final = 2_000 * MS
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkOptions:
-    """The behavior of a simulated network without faults.
+    """The behavior of a simulated network before any fault is injected.
 
     Attributes:
         latency_min_ns, latency_max_ns: The range from which every link draws its own base latency.
         jitter: The largest random extra delay of a message, as a multiple of the base latency;
             small delays are likelier.
         weather: The probabilities of loss, duplication and delay on all links between nodes.
-        priorities: Settings for extra delays between nodes by random priority (see ``priorities``),
-            or ``None``.
+        priorities: Settings that give links random priorities and delay the low ones, or ``None``.
         entries_bytes_max: A message whose entries exceed this size never arrives, as with every
             transport that limits messages; ``None`` means no limit.
     """
@@ -92,7 +91,7 @@ class _Imposed:
 
 
 class _Flap:
-    """The state of an imposed ``Flapping``: its current period, and whether its links are cut."""
+    """An active ``Flapping``: the number of its current period, and whether its links are cut."""
 
     __slots__ = ("cuts", "flapping", "is_over", "links", "period")
 
@@ -176,7 +175,7 @@ class SimulatedNetwork:
     # --- messages ----------------------------------------------------------------
 
     def send(self, message: Message) -> None:
-        """Send ``message``, with the best-effort delivery of the ``Network`` port."""
+        """Send ``message``; as with any ``Network``, it may never arrive."""
         routes = self._routes.get(message.source, self._from_clients)
         route = routes.get(message.target)
         if route is None:
@@ -256,7 +255,7 @@ class SimulatedNetwork:
         fate = fate_of_request(impairment.meddled, method, self._random)
         waiting = list(impairment.waiting)
         if fate != UNHARMED:
-            assert fate.how is not None, "a request was harmed, but by no Meddled condition"
+            assert fate.how is not None, "a request that a fault hit must record how it was hit"
             route.did[fate.how.value] += fate.how is not Meddling.DROP_REPLY
         if fate.status:
             self._scheduler.at(now + 2 * route.base, self._fail, message)
@@ -333,7 +332,7 @@ class SimulatedNetwork:
             self._routes[link.source][link.target].did["broken"] += connections
 
     def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
-        """Undo one ``impose``; return what happened since then, and whether it had any effect."""
+        """Undo one ``impose``; return evidence of what ``condition`` did while it was active."""
         wanted = frozenset(links)
         for imposed in self._imposed:
             if imposed.links == wanted and imposed.condition == condition:
@@ -353,7 +352,10 @@ class SimulatedNetwork:
         return evidence_of(condition, imposed.before, self._counted(wanted))
 
     def heal(self) -> str:
-        """Lift all conditions; return, in words, what happened on links since the last ``heal``."""
+        """Lift all conditions; return a summary such as "dropped 812 messages".
+
+        The summary covers all links, and the time since the last ``heal``.
+        """
         self._imposed.clear()
         for flap in list(self._flaps):
             self._stop(flap)
@@ -382,7 +384,7 @@ class SimulatedNetwork:
             self._transmit(route, message, 1)
 
     def _watch(self, links: Collection[Link]) -> None:
-        """Tell the opposite direction of each link whether the link has a ``DROP_REPLY`` fault.
+        """Mark the reverse of each link as watched exactly if the link has a ``DROP_REPLY`` fault.
 
         That fault is imposed on the link that carries the requests, but the replies that it drops
         travel the other way.

@@ -55,7 +55,7 @@ class Delayed(Protocol):
 class Priorities:
     """Gives links random priorities that change over time, and delays low-priority links most.
 
-    ``ranked`` lists the groups of links that share a priority.
+    The constructor takes the links in groups, in any order. The links of a group share a priority.
     """
 
     def __init__(

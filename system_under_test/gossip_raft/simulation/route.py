@@ -122,7 +122,7 @@ class Impairment:
         connections_max, admitted: The limit on connected senders, and the senders connected now.
         deserted: The senders whose requests are lost, as their connections are half-open.
         slow_close_ns: The extra time until a peer learns that a connection was closed.
-        meddled: The conditions that hit single calls.
+        meddled: The conditions that drop, delay, repeat, reorder or fail single calls.
         waiting: Requests that are held back until a later request overtakes them.
     """
 
@@ -154,7 +154,7 @@ class Impairment:
     def admits(self, source: str) -> bool:
         """Return whether the link accepts a request from ``source``.
 
-        If connections are limited, accepting a new sender also uses up one of them.
+        If connections are limited, a newly accepted sender takes up one connection.
         """
         if self.refuses:
             return False
@@ -169,8 +169,8 @@ class Route:
     """The current state of one directed link: its latency, conditions and counters.
 
     ``is_plain`` means that no fault applies, so a message only has its normal latency.
-    ``is_watched`` means that a ``DROP_REPLY`` fault is active in the opposite direction, so each
-    reply on this link is checked for whether the fault drops it.
+    ``is_watched`` means that replies on this link may be dropped, because the link that carries
+    their requests has a ``DROP_REPLY`` fault.
     """
 
     __slots__ = (
@@ -212,8 +212,8 @@ class Route:
     def impose(self, condition: Condition, connected: Iterable[str]) -> None:
         """Add ``condition`` to this link's active conditions.
 
-        ``connected`` lists the senders that have a connection now. ``HalfOpen`` and ``Crowded``
-        treat them differently from later senders.
+        ``connected`` lists the senders that have a connection now. ``HalfOpen`` loses their
+        requests, and ``Crowded`` (a limit on connections) admits them first.
         """
         self.conditions.append(condition)
         if isinstance(condition, Cut):
@@ -277,7 +277,7 @@ class Route:
         )
 
     def watch(self, watched: bool) -> None:
-        """Turn on or off the check of each reply on this link against ``DROP_REPLY`` faults."""
+        """Note whether a ``DROP_REPLY`` fault is active that may drop replies on this link."""
         self.is_watched = watched
         self._set(())
 
@@ -289,8 +289,8 @@ class Route:
     def end_burst(self, faults: int) -> None:
         """End a burst of losses, unless it has ended already.
 
-        Imposing a cut or lifting any condition ends a burst early, and increments ``self.faults``.
-        The argument ``faults`` is that counter's value from when the burst began.
+        The argument ``faults`` is the value of ``self.faults`` when the burst began. If the two
+        differ, a cut was imposed or a condition lifted since then, which ended the burst early.
         """
         if self.faults == faults:
             self.bursting = False
@@ -303,11 +303,11 @@ def _add(
     before: Impairment | None,
     connected: Iterable[str],
 ) -> None:
-    """Add ``condition`` to ``impairment``.
+    """Add the effect of ``condition`` to ``impairment``, which is being rebuilt for one link.
 
-    ``HalfOpen`` and ``Crowded`` each track a set of senders: those whose requests are lost, and
-    those that hold a connection. The set is carried over from ``before``, the link's previous
-    impairment. For a new condition it is taken from ``connected``, the senders connected now.
+    A condition that was already active keeps its state, such as the senders that it affects. That
+    state is copied from ``before``, the link's previous impairment. A new ``HalfOpen`` or
+    ``Crowded`` starts with the senders that have a connection now, listed in ``connected``.
     """
     match condition:
         case Refusing():

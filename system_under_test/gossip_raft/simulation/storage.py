@@ -46,8 +46,7 @@ class DiskOptions:
 
     Attributes:
         sync_min_ns, sync_max_ns: The shortest and longest time that a write and its sync take.
-        survives: The probability that a write under way survives a kill as a whole, in the page
-            cache.
+        survives: The probability that all of an unsynced write survives a kill, in the page cache.
         torn: The probability that such a write survives only in part. In all other cases it is
             lost.
         hiccup, hiccup_max_ns: The probability that a sync takes longer, and by how much at most.
@@ -91,7 +90,7 @@ class SimulatedDisk:
         self._is_torn = False
         self._is_lost = False
         self._conditions: list[tuple[DiskCondition, int]] = []
-        """The active conditions, each with the count of slowed or failed writes at its start."""
+        """Pairs of (active condition, number of slowed or failed writes before it was imposed)."""
         self._hindered = 0
         self._slow_ns = 0
         self._is_read_only = False
@@ -248,7 +247,7 @@ class SimulatedDisk:
         return Evidence(f"flipped a bit of log record {at} of {len(self._records)}", effect=True)
 
     def lose(self, *, unnoticed: bool = False) -> None:
-        """Delete everything. The node notices the loss when it starts, unless ``unnoticed``."""
+        """Delete everything. If ``unnoticed`` is true, the node cannot tell that it lost data."""
         self._records, self._snapshot = [], None
         self._is_lost = not unnoticed
 

@@ -1,7 +1,7 @@
 """Hypothesis strategies for simulated worlds.
 
-Small values for the nodes' limits are as likely as large ones, because a short run reaches only
-small limits. Examples shrink toward a world without faults. This module needs Hypothesis, a
+Limits in the nodes' settings are as often small as large, because a short run would never reach a
+large one. Examples shrink toward a world without faults. This module needs Hypothesis, a
 development dependency.
 """
 

@@ -103,7 +103,7 @@ WRONG = {
         "process 1 saw event 1 in x, although its write by process 0 had failed",
     ),
 }
-"""Maps each guarantee to (a history that breaks it, the kind of anomaly, its description)."""
+"""Maps each guarantee to (a history that breaks it, the anomaly's kind, the anomaly's text)."""
 
 RIGHT = {
     "ordered and complete": WRITTEN + "\n1: txn { poll x 0 } -> [4, 1, 7, 2, 7, 3, 9, 4] [6, 7]",

@@ -76,7 +76,7 @@ def require_minimal(history: History, part: tuple[Op, ...]) -> None:
 
 
 def is_source(op: Op, others: tuple[Op, ...]) -> bool:
-    """Return whether ``op`` may have written a value that one of the others needs."""
+    """Return whether ``op`` may have written a value that one of ``others`` read or expected."""
     installed = MODEL.installs(op.call, op.outcome if isinstance(op.outcome, Ok) else None)
     return installed is not None and any(
         installed

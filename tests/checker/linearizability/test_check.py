@@ -1,4 +1,4 @@
-"""Verdicts over many keys, budgets, crashes, and histories that prove nothing."""
+"""Tests of verdicts in special cases: many keys, tight budgets, crashes, vacuous histories."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Show that the search's kernels need an undocumented numba option to avoid reference counting."""
+"""The search's kernels do no reference counting, thanks to an undocumented option of numba."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ SHAPE = Shape(ops=30, processes=4, unknown=0.05)
 
 
 def renumbered(ops: list[Op]) -> History:
-    """Make a history with one process per op, since edited ops of one process might overlap."""
+    """Make a history with one process per op, so that a test may move ops freely in time."""
     ops.sort(key=lambda op: op.invoked)
     return History.of(
         changed(op, index=number, process=ProcessId(number)) for number, op in enumerate(ops)

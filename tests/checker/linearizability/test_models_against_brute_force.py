@@ -68,7 +68,7 @@ def require(history: History, model: Model[Any], found: Answer[Stuck], expected:
 
 
 def require_minimal(history: History, model: Model[Any], part: tuple[Op, ...]) -> None:
-    """Require that ``part`` is not linearizable, but is once any one operation is removed.
+    """Require that ``part`` is not linearizable, and that removing any one operation fixes that.
 
     Each trial removal also removes the operations that depend on the removed one.
     """

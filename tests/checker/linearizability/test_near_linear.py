@@ -84,7 +84,7 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
 
 
 def _answers(batch: Sequence[History], name: str) -> list[Answer[Clash]]:
-    """Judge all histories in one pass, by giving each its own key in one combined history.
+    """Judge all histories in one pass, combined into one in which each has a separate key.
 
     Each answer refers to operations by their index in their own history.
     """

@@ -25,10 +25,10 @@ CALLED_AT_ONCE = """
     2: read x -> 2    [20, 25]
     2: read x -> 1    [26, 30]
 """
-"""A valid history in which the order of two equal writes matters.
+"""A valid history in which two equal writes, with equal intervals, cannot be swapped.
 
-Process 1's write of 1 must come first, then its write of 2, then process 0's write of 1. Both
-writes of 1 end at one instant, so a search may wrongly believe that they can be swapped.
+The reads need the order 1, 2, 1. Process 1 wrote its 1 before its 2, so only process 0's write can
+be the last one. The timestamps alone do not show that, because the intervals touch at time 20.
 """
 
 
@@ -40,7 +40,7 @@ def test_like_writes_are_not_swapped_where_one_is_followed_at_the_instant_it_end
 
 
 def touching_history(rng: random.Random) -> History:
-    """Make a history with many equal timestamps: back-to-back writes of 1 or 2, and one reader."""
+    """Make a history with many equal timestamps: back-to-back writes, and one reader."""
     planned: list[tuple[int, int, int, Call, Outcome]] = []
     for process in range(rng.randrange(2, 4)):
         now = 0

@@ -107,7 +107,7 @@ def require_evidence(history: History, evidence: Sequence[int]) -> None:
 
 
 def may_have_seen(ops: Sequence[Op], read: Op) -> bool:
-    """Judge one read by the definition of a regular register."""
+    """Return whether the definition of a regular register allows the answer of ``read``."""
     value = MODEL.needs(read.call, read.outcome if isinstance(read.outcome, Ok) else None)
     writes = [
         op
@@ -228,7 +228,7 @@ def test_two_keys_may_be_bad_together_only() -> None:
     anomaly = verdict.anomalies[0]
     assert anomaly.kind == "not sequentially consistent"
     assert anomaly.explanation.startswith("no order of the 4 operations shown explains all answers")
-    assert anomaly.details[0].endswith("is next in its process, but the state is 1")
+    assert anomaly.details[0].endswith("is next in its process, but is impossible in the state 1")
 
 
 def test_what_sequential_consistency_does_not_forbid_is_no_evidence() -> None:

@@ -45,7 +45,7 @@ def test_a_long_history_is_decided_with_a_witness(processes: int) -> None:
 
 
 def is_linearization_quickly(order: tuple[int, ...], history: History) -> bool:
-    """Check an order as the oracle does, but in linear time."""
+    """Check in linear time that ``order`` respects real time and explains every answer."""
     latest_began = -1
     answered = {op.index for op in history.ops if isinstance(op.outcome, Ok)}
     assert answered <= set(order)

@@ -124,7 +124,7 @@ def test_what_the_model_forbids(name: str, initial: Scalar, script: Script) -> N
 
 
 class LossyRegister:
-    """A register that may forget a write, in ten lines."""
+    """A register that may forget a write; it shows how little code a model needs."""
 
     initial = 0
 

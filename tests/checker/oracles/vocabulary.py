@@ -40,7 +40,7 @@ class Vocabulary:
     """The calls and answers that random histories of one model may contain.
 
     Attributes:
-        initial: The argument of the model's factory.
+        initial: The initial value with which the model is created.
         draw: Draws a call.
         answers: Returns all answers to try for a call.
     """

@@ -29,7 +29,7 @@ class NoSuchEvent(LookupError):
 
 
 class Run:
-    """The traces of a good run, with all events of each type at hand."""
+    """The traces of a good run, with their events indexed by type."""
 
     def __init__(self, traces: Traces) -> None:
         self.traces = traces
@@ -143,7 +143,7 @@ class Lie(Generic[E]):
 
 @dataclass(frozen=True, slots=True)
 class Falsified:
-    """The traces of a run in which one event was replaced by others, or by none."""
+    """The traces of a run in which the event ``true`` was replaced by zero or more in ``told``."""
 
     traces: Traces
     true: NodeEvent

@@ -67,7 +67,10 @@ def commits_what_it_found(event: RoleChanged, here: Moment) -> Told:
 
 
 def rivals(event: Answered, here: Moment) -> list[str]:
-    """Return the other clients that got an answer to a write with ``event``'s sequence number."""
+    """Return the clients whose answer could be mixed up with ``event``.
+
+    These are the other clients that had a write with the same sequence number answered.
+    """
     return [
         other.client
         for _, other in here.all(Answered)

@@ -275,7 +275,7 @@ def new_leader(leader: Script, voter: Script, term: int) -> None:
 
 
 def replicate(leader: Script, *followers: Script) -> None:
-    """Persist the leader's log on the leader and the followers, which report their positions."""
+    """Persist the leader's log on it and on the followers, which tell it their new positions."""
     leader.persist()
     for follower in followers:
         if follower.term < leader.term:
@@ -297,7 +297,7 @@ def settle(leader: Script, *followers: Script) -> None:
 
 
 def healthy() -> tuple[Script, Script, Script]:
-    """Return a cluster in which n0 leads term 1 and three entries are applied everywhere."""
+    """Return the scripts of three nodes: n0 leads term 1, and all have applied three entries."""
     n0, n1, n2 = cluster(3)
     n0.lead(1)
     n1.grant(1, "n0")

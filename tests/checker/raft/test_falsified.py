@@ -1,4 +1,4 @@
-"""Traces of good runs in which one event is falsified: the checks of Raft's invariants notice."""
+"""The checks of Raft's invariants detect a single falsified event in the traces of a good run."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ def runs() -> tuple[Run, ...]:
 
 
 def told(says: str, runs: tuple[Run, ...]) -> list[Falsified]:
-    """Return up to ``PLACES`` of ``runs``, each with one event falsified.
+    """Falsify one event in each run, and return the first ``PLACES`` results.
 
-    ``says`` names the falsification: a key of ``LIES`` or ``UNSEEN``. Runs without a suitable event
-    are skipped.
+    The argument ``says`` is a key of ``LIES`` or ``UNSEEN``, and selects the falsification. Runs
+    without a suitable event are skipped.
     """
     lie = {**LIES, **UNSEEN}[says]
     falsified = (falsify(lie, run, random.Random(says)) for run in runs)

@@ -554,7 +554,7 @@ def test_of_two_entries_at_one_place_the_one_that_the_leader_did_not_write_is_bl
     n1.append(1, 5)
     n0.append(1)
     anomaly = found(judge(n0, n1, n2), "entries come from leaders")
-    assert anomaly.explanation == "n1 stored entry 4 of term 1, but not as leader n0 wrote it"
+    assert anomaly.explanation == "n1 stored entry 4 of term 1, but leader n0 wrote it differently"
     assert anomaly.nodes == ("n1",)
     assert anomaly.since == anomaly.at == n1.events[-1].at
 

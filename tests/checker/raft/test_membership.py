@@ -1,4 +1,4 @@
-"""Quorums of the current members: violations are found, and similar legal traces pass."""
+"""The checker counts quorums by the current membership: wrong traces fail, similar ones pass."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def follow(leader: Script, *followers: Script) -> None:
 
 
 def without_n3() -> tuple[Script, Script, Script, Script]:
-    """Return the cluster of ``four`` after n3 was removed, which n3 does not know."""
+    """Return the scripts of n0 to n3 after the others have removed n3 without telling it."""
     n0, n1, n2, n3 = four()
     n0.change(*WITHOUT_N3, digest=CHANGE)
     follow(n0, n1, n2)

@@ -1,4 +1,4 @@
-"""Ways to falsify one event of a trace that no invariant can detect, each with the reason.
+"""Falsifications of single trace events that no invariant detects, each with the reason why.
 
 ``docs/protocol.md`` lists them.
 """
@@ -31,7 +31,7 @@ from tests.checker.raft.lies import is_shared, omitted
 
 
 def stands_later(here: Moment) -> bool:
-    """Return whether the node becomes a candidate, or restarts, at some later time."""
+    """Return whether the node changes its role or restarts, at or after the moment ``here``."""
     later = here.run.traces[here.node][here.place :]
     return any(isinstance(event, RoleChanged | Booted) for event in later)
 

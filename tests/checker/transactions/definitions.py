@@ -2,7 +2,7 @@
 
 The formulas are those of Cerone, Bernardi & Gotsman (2015), Cerone & Gotsman (2018), and Adya
 (1999). They apply to histories of lists whose version order is completely known and in which no
-read is wrong by itself.
+read is impossible in every order (as a read of an aborted write is).
 """
 
 from __future__ import annotations

@@ -81,8 +81,9 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
     """Compare the checker with a brute-force search, on histories that write values repeatedly.
 
     In such a history a read does not tell which write it saw, so the checker may stay undecided.
-    Raise AssertionError if it gives a wrong answer. Return the counts "MODEL: kept", "MODEL:
-    broken" and "MODEL: seen" (by the checker) for each consistency model, and "undecided".
+    Raise AssertionError if it gives a wrong answer. Return, for each consistency model, how many
+    histories satisfy it ("MODEL: kept"), violate it ("MODEL: broken"), and were caught violating it
+    ("MODEL: seen"). The key "undecided" counts the checks without a result.
     """
     counts: Counter[str] = Counter()
     for seed in seeds:

@@ -44,7 +44,7 @@ class Shape:
 
 @dataclass(slots=True)
 class Attempt:
-    """A running transaction; ``instants`` has the times of its begin, each step and its commit."""
+    """A running transaction; ``instants`` says when it begins, takes each step, and commits."""
 
     process: int
     micro: tuple[Micro, ...]
@@ -97,7 +97,7 @@ class Database:
                 raise AssertionError("nothing else puts anything")
 
     def seen(self, base: State, attempt: Attempt, key: str) -> Value:
-        """Return the value in ``base`` with the transaction's own writes applied."""
+        """Return the value of ``key`` in ``base``, after the writes of ``attempt`` so far."""
         view = {key: base[key]} if key in base else {}
         for micro in attempt.micro[: len(attempt.own)]:
             if not isinstance(micro, Read) and micro.key == key:

@@ -60,8 +60,8 @@ def is_causal(history: History) -> bool | None:
 
     A transaction knows of the earlier ones of its process and of those that it read from, and of
     all that they knew of (Bouajjani et al. 2017). This works for registers only. Return None if a
-    read may be wrong in any order of the transactions, such as a read of an aborted write: this
-    model does not cover such reads.
+    read may be wrong whatever the order of the transactions, such as a read of an aborted write:
+    this model does not cover such reads.
     """
     ops = [op for op in history.ops if not isinstance(op.outcome, Failed)]
     left = {op.index: _installed(op, {}) for op in ops}
@@ -162,8 +162,8 @@ def _commits(
 ) -> bool:
     """Return whether the transactions in ``left`` can commit in some order after ``past``.
 
-    ``may_know`` yields one set for each way to match a transaction's reads with committed writes:
-    the transactions whose writes it must then see. It yields nothing if the reads are impossible.
+    A transaction can commit next only if ``may_know(transaction, past)`` yields something. Each
+    result is one explanation of its reads: the indexes of the earlier transactions that it saw.
     """
     for op in left:
         if any(_precedes(other, op, sessions, False) for other in left):
@@ -201,7 +201,7 @@ def _sees_own_writes(history: History) -> bool:
 
 
 def _reads(op: Op) -> Iterator[tuple[str, Value, tuple[Scalar, ...]]]:
-    """Yield (key, answer, values that ``op`` wrote to the key before) for each answered read."""
+    """Yield (key, answer, earlier writes of ``op`` to that key) for each answered read."""
     assert isinstance(op.call, Txn)
     answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
     own: dict[str, tuple[Scalar, ...]] = {}
@@ -279,8 +279,9 @@ def _snapshots(
 ) -> bool:
     """Search for an order in which the remaining transactions can take snapshots and commit.
 
-    ``running`` has an entry for each transaction that has its snapshot but has not committed. The
-    entry is true if a write to one of the keys that it writes was committed since that snapshot.
+    ``running`` maps each transaction between snapshot and commit to whether it has a write
+    conflict. ``order`` says whether to respect (session order, real time). ``dead`` caches the
+    search states that led nowhere.
     """
     if len(done) == len(ops):
         return True

@@ -52,7 +52,7 @@ def small_history(
 
 
 def with_fewer_values(history: History, rng: random.Random) -> History:
-    """Return the history with some values written more than once, and some registers set to nil."""
+    """Rename values at random to 1, 2, 3 or nil, so that several writes may write the same one."""
     chosen: dict[Value, Value] = {None: None}
 
     def renamed(value: Value) -> Value:

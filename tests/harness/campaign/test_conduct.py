@@ -1,4 +1,4 @@
-"""Conducting a campaign with fake workers: what is handed out, recorded, and resumed."""
+"""Tests with fake workers of how a campaign hands out work, records results, and resumes."""
 
 from __future__ import annotations
 
@@ -40,7 +40,8 @@ seeds = "1..2"
 def result_of(item: Item) -> Record:
     """Return a made-up result for ``item``.
 
-    A simulated run passes, and a live run fails. A rerun fails only if its attempt number is odd.
+    A simulated run passes, and a live run fails. The repetition of a run (``RunAgain``) fails only
+    if its attempt number is odd.
     """
     match item:
         case Run(task=task) if task.live:

@@ -107,7 +107,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
             "4: matrix[1].workloads: 'poetry' is not one of register, ",
         ),
         (MATRIX + 'faults = ["plague"]', "4: matrix[1].faults: "),
-        (MATRIX + 'bugs = ["beetle"]', "4: matrix[1].bugs: 'beetle' is not one of the bugs that"),
+        (MATRIX + 'bugs = ["beetle"]', "4: matrix[1].bugs: 'beetle' is not a known bug"),
         (
             MATRIX + "time = [-1.0]",
             "4: matrix[1].time: -1 is too small; it must be more than 0 seconds",
@@ -118,7 +118,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ),
         (MATRIX + "time = [3.0, nan]", "4: matrix[1].time[2]: nan is not finite"),
         (MATRIX + "rate = 1e99", "4: matrix[1].rate: 1e+99 is more than 1,000,000"),
-        (MATRIX + "timeout = 1" + 99 * "0", "4: matrix[1].timeout: the number is not finite or"),
+        (MATRIX + "timeout = 1" + 99 * "0", "4: matrix[1].timeout: the number exceeds 64 bits"),
         (MATRIX + "[budget]\nseconds = 1e99", "5: budget.seconds: 1e+99 is more than"),
         (MATRIX + "[budget]\nreruns = 1000000000000", "5: budget.reruns: 1000000000000 is more"),
         (MATRIX.replace("0..3", f"0..1{99 * '0'}"), "3: matrix[1].seeds: '0..1000"),
@@ -153,7 +153,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ),
         ("[budget]\nseconds = 0\n" + MATRIX, "2: budget.seconds: 0 is too small"),
         ("[budget]\nminutes = 1\n" + MATRIX, "2: budget.minutes: unknown field"),
-        ('canary = "owl"\n' + MATRIX, "1: canary: 'owl' is not one of the bugs that"),
+        ('canary = "owl"\n' + MATRIX, "1: canary: 'owl' is not a known bug"),
         ('name = "../up"\n' + MATRIX, "1: name: '../up' may contain only letters"),
     ],
 )

@@ -1,4 +1,4 @@
-"""A command that ends without a verdict never exits with the code of a verdict."""
+"""A command that ends without a verdict never uses the exit code of a verdict."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ from tests.processes import python
         (("--option", "keys-active"), "--option: keys-active: has no value"),
         (
             ("--bug", "beetle"),
-            "--bug: 'beetle' is not one of the bugs that 'hearsay run --bug list'",
+            "--bug: 'beetle' is not a known bug (see 'hearsay run --bug list')",
         ),
     ],
 )

@@ -427,7 +427,7 @@ def test_a_generator_that_names_a_busy_process_is_refused() -> None:
             return step, self
 
     run = virtual_run(Overlaps("never"), silent).run()
-    assert "process 0 is not free" in str(run.finished().problem)
+    assert "process 0 is busy or retired" in str(run.finished().problem)
     assert len(run.invoked) == 1
 
 

@@ -34,13 +34,13 @@ FRESH = partial(draw_plan, given={"workload": "register", "time_s": 5.0, "rate_h
 
 
 def states_of(plan: Plan) -> frozenset[int]:
-    """Stand in for a run: return some states that many plans have, and some that few have."""
+    """Stand in for running ``plan``: return made-up abstract states, some common and some rare."""
     rng = random.Random(msgspec.json.encode((plan.config, plan.schedule)).decode())
     return frozenset(int(rng.paretovariate(0.5)) for _ in range(20))
 
 
 def chosen(explorer: Explorer, seeds: range, order: random.Random) -> dict[int, Plan]:
-    """Return the plan that ``explorer`` chooses for each seed, if runs finish in random order."""
+    """Return the plan that ``explorer`` chooses for each seed; ``order`` shuffles the results."""
 
     def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Plan]]:
         given = [(trial, trial.plan) for trial in trials]

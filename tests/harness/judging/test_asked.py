@@ -16,7 +16,10 @@ from hearsay.histories.cluster.event import Opened
 
 
 def judged_by(workload: str, promise: str, **typed: str) -> str:
-    """Return the condition or model by which a run is judged."""
+    """Return the name of the condition or model by which a run is judged.
+
+    ``promise`` is the guarantee that the system claims, and ``typed`` holds the user's options.
+    """
     config = with_promise(RunOptions(seed=1, workload=workload, **typed), promise)  # type: ignore[arg-type]
     match checkers_of(config)[0]:
         case LinearizabilityChecker():

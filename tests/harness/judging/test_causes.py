@@ -1,4 +1,4 @@
-"""Traces tell which node decided wrongly, and when, even if the violation shows elsewhere."""
+"""Traces show which node first broke the protocol, and when, even if the harm shows elsewhere."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def log(*terms: int) -> list[NodeEvent]:
 def pulling(*terms: int, then: tuple[NodeEvent, ...] = ()) -> Traced:
     """Return the traces of a leader n0, whose entries have the terms 1, 2, 2, and a follower n1.
 
-    The entries of n1 have the terms ``terms``. It chooses n0 as its sync source, and its trace ends
-    with the events in ``then``.
+    The entries of n1 have the terms ``terms``. Its trace ends with its choice of n0 as sync source,
+    followed by the events in ``then``.
     """
     leader = [*log(1, 2, 2), RoleChanged(4, "leader", 2), Applied(5, 2, 2, 0, 0)]
     return Traced({"n0": leader, "n1": [*log(*terms), SourceChosen(6, "n0"), *then]})

@@ -1,4 +1,4 @@
-"""Tests of the time that a simulated cluster may take to elect a leader, given its settings."""
+"""Tests of the time limit for electing a leader, which is computed from a simulation's settings."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hearsay.system_under_test.names import MS
 
 
 def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> float:
-    """Return the time allowed for an election, as a multiple of the maximum election time-out.
+    """Return the time limit for an election, as a multiple of the maximum election time-out.
 
     Return infinity if there is no limit.
     """

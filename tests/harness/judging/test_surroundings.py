@@ -1,4 +1,4 @@
-"""Traces and faults tell what happened around the moment of a violation."""
+"""Tests of the account, from traces and recorded faults, of what happened around a violation."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ SENT_AND_BROKEN: tuple[Callable[[], BaseException], ...] = (
 
 
 class Client:
-    """A client that raises the given error, or else answers."""
+    """A client whose calls raise ``error()``, or are answered if ``error`` is ``None``."""
 
     opened = closed = 0
     asked = "n0"
@@ -64,7 +64,7 @@ class Client:
 
 
 class System:
-    """A system on which everything works at once, except that killing may fail."""
+    """A fake system on which every action succeeds immediately, except that killing may fail."""
 
     nodes = (names.NodeId("n0"),)
 

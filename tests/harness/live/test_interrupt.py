@@ -11,7 +11,7 @@ from hearsay.harness.live.run import _interruptible
 
 
 class _Run:
-    """A run that ends when it is interrupted."""
+    """A fake run that sends itself SIGINT, and then waits for ``interrupt`` to be called."""
 
     def __init__(self) -> None:
         self._reason = asyncio.get_running_loop().create_future()

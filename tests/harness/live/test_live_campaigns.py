@@ -64,7 +64,7 @@ def test_the_zoo_is_hunted_live_where_it_can_be(tmp_path: Path) -> None:
     done = hearsay("zoo", *bugs, "--live", "--hunts", "2", "--json", table, "--store", tmp_path)
     assert done.returncode == 0, done
     assert "crashes-without-leader: liveness: unexpected death" in done.stdout
-    assert "field-merge: simulated only: needs message delays as long as an election" in done.stdout
+    assert "field-merge: simulated only: needs messages delayed for a whole election" in done.stdout
     assert "caught 1 of 1 bug that live clusters can show" in done.stdout
     caught, simulated = json.loads(table.read_text())
     assert (caught["bug"], caught["why_not"]) == ("crashes-without-leader", None)

@@ -85,7 +85,7 @@ class Watched:
         return (self._directory / node / "server.log").read_text()
 
     async def says(self, node: NodeId, text: str, times: int = 1) -> None:
-        """Wait until the node has logged ``text``, while writes keep it busy."""
+        """Keep making writes until ``node`` has logged ``text`` as often as ``times`` says."""
         over = deadline_after(SETTLED_S)
         while self.log(node).count(text) < times:
             assert not over(), f"{node} never says {text!r}:\n{self.log(node)}"

@@ -29,7 +29,7 @@ def launch(playwright: Playwright) -> Browser:
 
 @dataclass(slots=True)
 class Opened:
-    """A report in a tab, with all errors and requests that the page has made so far."""
+    """A report in a browser tab; ``complaints`` collects its errors and network requests."""
 
     page: Page
     complaints: list[str] = field(default_factory=list)

@@ -130,8 +130,8 @@ def test_of_too_many_arrows_those_near_a_moment_are_kept() -> None:
     assert len(kept.arrows) == messages.ARROWS_MAX
     assert abs(kept.arrows[0].departed - messages.ARROWS_MAX // 2) <= 1
     assert (
-        kept.remark == "All. Shows 12,000 of 24,000 messages: the nearest to violations, "
-        "or to faults if there are none."
+        kept.remark == "All. Shows 12,000 of 24,000 messages: those sent nearest to a violation "
+        "(or to a fault, if there is no violation)."
     )
 
 

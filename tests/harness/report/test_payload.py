@@ -1,4 +1,4 @@
-"""Tests of the data that a report embeds for its plots, including the limits on their size."""
+"""Tests of the data that a report embeds for its plots, and of the limits on the amount of data."""
 
 from __future__ import annotations
 

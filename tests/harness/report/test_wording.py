@@ -1,4 +1,4 @@
-"""Operations are described in words, whatever they contain."""
+"""A report can describe any operation in words, however odd its values are."""
 
 from __future__ import annotations
 

@@ -125,7 +125,10 @@ def test_a_row_says_what_the_files_say(store: Path) -> None:
 
 
 def age(root: Path) -> None:
-    """Set all folders' modification times far back, so that the index need not read them again."""
+    """Make all folders in ``root`` look old, so that the index trusts what it has cached.
+
+    The index always rereads a folder that changed in the last two seconds.
+    """
     for folder in root.iterdir():
         if folder.is_dir() and not folder.is_symlink():
             os.utime(folder, ns=(10**18, 10**18))

@@ -17,7 +17,7 @@ from tests.harness.run.test_index import INVALID, stored
 
 
 def made(root: Path, day: int, verdict: Verdict | None) -> RunDirectory:
-    """Store a run of just over 1 MiB; ``day`` is its start day in January 2026, and its seed."""
+    """Store a run of just over 1 MiB that began on this ``day`` of January 2026 (also its seed)."""
     run = stored(root, RunOptions(seed=day), verdict, f"2026-01-{day:02}T00:00:00Z")
     run.journal.write_bytes(os.urandom(MIB))
     return run

@@ -108,5 +108,5 @@ def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
 def test_what_cannot_be_simulated_is_said(live: RunDirectory) -> None:
     record = live.read_record()
     own = replace(record, config=replace(record.config, system="store.py"))
-    with pytest.raises(BadInput, match=r"tested store\.py, and only Hearsay's own cluster"):
+    with pytest.raises(BadInput, match=r"tested store\.py, but only Hearsay's own cluster"):
         plan_from_live_run(live, own)

@@ -39,7 +39,7 @@ PATIENCE_NS: Final = 120_000 * MS
 
 
 class ClusterMachine(RuleBasedStateMachine):
-    """Base of the state machines; subclasses choose the cluster and its faults.
+    """Base of Hypothesis state machines; subclasses choose the cluster and faults. It checks:
 
     1. After every step no invariant of Raft is broken, and no node has died by itself.
     2. When everything is healed, the nodes come to agree, and what clients saw is linearizable.

@@ -35,7 +35,7 @@ class AnyCluster(ClusterMachine):
 
 
 class CalmCluster(ClusterMachine):
-    """A cluster whose only fault is an isolated leader; with so few choices, a bug shows soon."""
+    """A cluster whose only fault is an isolated leader, so that Hypothesis finds a bug quickly."""
 
     @initialize()
     def begin(self) -> None:

@@ -32,7 +32,7 @@ HOUR = Nanos(3_600_000_000_000)
 class Asked:
     """A server that answers every request, and a client that calls it through a proxy.
 
-    The test gives each call a name, which travels in the ``cluster`` field of its envelope.
+    The test gives each call a name, which travels in the request's field ``envelope.cluster``.
     """
 
     def __init__(self, layer: ProxyLayer, peer: Peer) -> None:
@@ -50,14 +50,14 @@ class Asked:
     async def heartbeat(self, name: str, timeout_s: float = DEADLINE_S) -> str:
         """Send a heartbeat over the gRPC stream that calls share.
 
-        Return ``name`` if the call was answered, else the name of its gRPC error code.
+        Return ``name``, the test's label for the call, if it was answered; else the gRPC error.
         """
         return await self._ask(wire.HeartbeatRequest(), name, timeout_s)
 
     async def status(self, name: str, timeout_s: float = DEADLINE_S) -> str:
         """Send a status request, which gets a gRPC stream of its own.
 
-        Return ``name`` if the call was answered, else the name of its gRPC error code.
+        Return ``name``, the test's label for the call, if it was answered; else the gRPC error.
         """
         return await self._ask(wire.StatusRequest(), name, timeout_s)
 
@@ -70,7 +70,7 @@ class Asked:
         return str(reply.envelope.cluster)
 
     async def impose(self, condition: Condition, link: Link = THERE) -> None:
-        """Impose ``condition`` on ``link``, and wait until the client is connected."""
+        """Impose ``condition`` on ``link``, then wait until our gRPC client is connected."""
         await self.layer.impose([link], condition)
         assert await self._peer.connected()
 

@@ -1,7 +1,7 @@
 """Tests of how the proxies tell whether a fault took effect.
 
-A cut between nodes is refused if the nodes have never used the proxies. A node that was paused must
-not send anything.
+Imposing a cut between nodes raises ``CannotBite`` if the nodes have never used the proxies. A node
+that was paused must not send anything.
 """
 
 from __future__ import annotations

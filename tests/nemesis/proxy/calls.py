@@ -1,4 +1,4 @@
-"""A gRPC server that remembers its calls, and a client that reaches it through a proxy."""
+"""A gRPC server that records incoming calls, and a client that reaches it through a proxy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The relay by itself, with bytes that are split anywhere, or are not HTTP/2."""
+"""Tests of the proxy's HTTP/2 relay alone, fed with bytes that are split anywhere or not HTTP/2."""
 
 from __future__ import annotations
 
@@ -57,7 +57,10 @@ def body(stream: int, data: bytes, *flags: str) -> bytes:
 
 
 def heard(said: bytes | bytearray, *, preface: bool) -> list[Frame]:
-    """Parse what a peer receives; return the frames that belong to calls."""
+    """Parse the HTTP/2 bytes ``said``; return the frames that belong to calls.
+
+    If ``preface`` is true, the bytes must begin with a client's connection preface.
+    """
     if preface:
         assert said.startswith(PREFACE)
         said = said[len(PREFACE) :]

@@ -1,4 +1,4 @@
-"""The proxy layer passes on everything while no fault is active."""
+"""The proxy layer forwards everything while no fault is active."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ class Campaign:
         return simulate(replace(plan, schedule=schedule, world=world), mutant)
 
     def survived(self, seeds: int) -> list[Simulated]:
-        """Run correct nodes with several seeds, assert that no run is invalid, and return the runs.
+        """Run without a mutant for several seeds, assert that no run is invalid; return the runs.
 
         Up to a tenth of the runs may be inconclusive, because sometimes no fault takes effect.
         """

@@ -22,7 +22,7 @@ def at(term: int, index: int) -> Position:
 
 
 def record(node: str, last: Position = ORIGIN, *, term: int = 0, counter: int = 1) -> GossipRecord:
-    """Make the record of a node in its first life that knows no leader and pulls from nobody."""
+    """Make a gossip record of a node that has never restarted and has no leader or sync source."""
     return GossipRecord(
         node=NodeId(node),
         incarnation=Incarnation(1),

@@ -1,7 +1,7 @@
 """Every clause of every rule in ``docs/protocol.md`` has tests that fail if it is broken.
 
-``GUARDS`` lists them, each as the name of a test function or as a transcript ("golden/NAME" or
-"mutants/NAME"). ``test_every_rule`` does a similar job for the methods of ``Rules``.
+``GUARDS`` lists these tests, each as the name of a test function or as a transcript ("golden/NAME"
+or "mutants/NAME"). ``test_every_rule`` does a similar job for the methods of ``Rules``.
 """
 
 from __future__ import annotations
@@ -464,7 +464,10 @@ def rules_of_the_protocol() -> Iterator[str]:
 
 
 def functions_below(directory: Path) -> Iterator[str]:
-    """Yield the names of all functions in tests, without those that only ``nox -s deep`` runs."""
+    """Yield the names of all top-level functions in the ``test_*.py`` files below ``directory``.
+
+    Skip tests that are marked ``deep``, because an ordinary test run leaves them out.
+    """
     for file in directory.rglob("test_*.py"):
         for definition in file.read_text().split("\n\n\n"):
             if "@pytest.mark.deep" not in definition:

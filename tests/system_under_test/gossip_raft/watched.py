@@ -1,4 +1,4 @@
-"""A simulated cluster that records what arrives, and in which the test may send any request."""
+"""A simulated cluster that records all delivered messages, and lets a test send any request."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ class WatchedCluster(SimulatedCluster):
         self.network.send(Message(client, node, RequestId(self._asked), Term(0), (), body))
 
     def append(self, count: int, *, every_ms: int) -> None:
-        """Ask the leader to append 1 to ``count`` to the key "x", one number per ``every_ms``."""
+        """Ask the leader to append 1, 2, ..., ``count`` to key "x", ``every_ms`` apart."""
         leader = self.leading()
         for number in range(1, count + 1):
             self.ask(leader, PutEntries(Session(ClientId("c"), number), (Append("x", number),)))

@@ -1,4 +1,4 @@
-"""The harness finds out which node opened a connection, by finding the process with its socket."""
+"""The harness finds out which node opened a connection, from the process that holds the socket."""
 
 from __future__ import annotations
 

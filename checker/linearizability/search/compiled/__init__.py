@@ -21,7 +21,8 @@ operations.  This has three consequences:
   bit for each would double the configurations every time, so crashed operations with equal calls
   are counted.
 * A valid history has many linearizations.  The search first keeps few configurations, and goes
-  back to keep more where it gets stuck.  Only a search that dropped none proves a violation.
+  back to keep more where it gets stuck.  Getting stuck proves a violation only if no configuration
+  was dropped on the way.
 
 A row
 -----
@@ -67,11 +68,11 @@ These rows are kept after each event, with the bits of c, b and a from left to r
 * a and b are invoked.  Mutators are not linearized before they must be, so the row stays.
 * c is invoked.  An observer is linearized as soon as the state fits its answer.  The state is nil
   and not 1, so c gets its bit in ``owed``.
-* b returns, so every row must have linearized it now.  Either b alone comes next, and c still waits
-  for the state 1; or a comes too, and c is satisfied immediately.  In the second case, only the
-  order "b, a" is tried: nobody reads 2, so b can go right before a, which overwrites it unseen
-  (rule 7 in ``kernel.py``).  The bit of b is cleared in both rows, as its slot is free again.  The
-  bit of a stays, as a is still open.
+* b returns, so every row must have linearized it now.  There are two ways.  One row linearizes only
+  b, so c still waits for the state 1.  The other linearizes b and then a, and now c fits too.  The
+  order "a, c, b" is not kept: nobody reads 2, so b may as well be overwritten by a (rule 7 in
+  ``kernel.py``).  The bit of b is cleared in both rows, as its slot is free again.  The bit of a
+  stays, as a is still open.
 * c returns.  The first row has linearized it.  The second row must linearize a for that, and then
   equals the first, so one row is left.
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last
@@ -79,8 +80,8 @@ These rows are kept after each event, with the bits of c, b and a from left to r
 
 Had c read 3, no row could have linearized it when it returned. The search would be stuck at c, and
 would report that the register could only hold 1 or 2. If operation a had crashed, it would have
-lane 0 instead of a slot, and the row with state 1 would have 1 in ``used`` instead of a bit in
-``done``.
+lane 0 instead of a slot.  Linearizing it would then add 1 to that counter in ``used``, instead of
+setting a bit in ``done``.
 
 The files
 ---------

@@ -1,8 +1,8 @@
 """Search depth first, as Porcupine does, alongside the breadth-first search.
 
 This is the algorithm of Wing & Gong (1993) with the memoization of Lowe (2017): linearize any
-operation that may come next, go on from there, and go back where nothing can follow.  It finishes
-first where the first guesses are good, and ``engine.py`` alternates it with the other search.
+operation that may come next, go on from there, and go back where nothing can follow.  It is the
+faster search if its early guesses are good; ``engine.py`` alternates the two.
 
 An operation may come next if it was invoked before the first return of an operation that is not
 linearized yet.  That return is the *deadline*.  An observer is linearized as soon as the state fits
@@ -23,8 +23,8 @@ Answered operations are numbered in the order of invocation.  One configuration 
 * ``used`` has one word for each *group* (indeterminate operations with equal calls).  It counts
   how many of them have taken effect.
 
-An operation that was invoked after ``first`` returned cannot be linearized yet. So ``done`` is a
-ring buffer, sized for the most invocations that occur while one operation is open.
+An operation cannot be linearized yet if it began after operation number ``first`` ended. So
+``done`` is a ring buffer, sized for the most invocations that occur while one operation is open.
 
 An example
 ----------
@@ -86,7 +86,7 @@ from hearsay.histories.op import FOREVER
 _STATE: Final = 0
 _FIRST: Final = 1
 _DONE: Final = 2
-"""The word of a configuration at which its bitmask of linearized ops begins."""
+"""The index, in a configuration's array of words, where the bitmask of linearized ops begins."""
 _NEVER: Final = 2**31 - 1
 _ROWS_AT_FIRST: Final = 1 << 10
 
@@ -119,7 +119,7 @@ class DepthFirst:
         self._tried = with_known(tried, operations.steps)
 
     def answer_within(self, work: int) -> Answer[Refuted] | None:
-        """Search on for a limited time; return the answer, or None if there is none yet.
+        """Advance the search for a while; return the answer, or None if there is none yet.
 
         ``work`` is the number of configurations to try. Each call of the Python model counts as
         ``STEP_COSTS`` configurations.
@@ -129,7 +129,7 @@ class DepthFirst:
         while not self._is_full:
             status = advance(self._mode, self._guess, self._tried, until)
             if status == STEPS_MISSING:
-                assert self._step is not None, "a step is missing, but there is no model to ask"
+                assert self._step is not None, "no model to ask for a missing state transition"
                 until -= STEP_COSTS * int(scalars[MISSES])
                 self._tried = with_steps(self._tried, self._guess.need.size, self._step)
             elif status == FULL:
@@ -141,7 +141,7 @@ class DepthFirst:
         return None
 
     def _has_grown(self) -> bool:
-        """Make room for four times as many configurations; false if the budget forbids it."""
+        """Try to make room for four times as many configurations; return False if over budget."""
         old = self._tried
         rows, words = old.pool.shape
         if (
@@ -187,7 +187,8 @@ def _is_done(guess: Guess, row: Int64s, op: int) -> bool:
 def _flip(guess: Guess, row: Int64s, op: int) -> None:
     """Flip the bit that marks ``op`` as linearized in the configuration ``row``.
 
-    The bit is cleared for reuse once all earlier ops are linearized too.
+    The bits form a ring buffer. Once all earlier ops are linearized too, ``_settle`` flips this bit
+    back, so that a later op can use it.
     """
     at = op % guess.bits.size
     row[_DONE + (at >> 6)] ^= bit_of(at)
@@ -222,7 +223,7 @@ def _settle(mode: int, guess: Guess, tried: Tried, row: Int64s) -> int:
 
 @bare_inner_jit
 def _place(tried: Tried, row: Int64s) -> int:
-    """Find the configuration ``row`` in the hash table; return its index, or a free one if new."""
+    """Return the hash table index that holds the configuration ``row``, or where it would go."""
     key = np.int64(0)
     for word in range(row.size):
         key = mixed(key ^ row[word])
@@ -240,7 +241,7 @@ def _place(tried: Tried, row: Int64s) -> int:
 
 @bare_jit
 def _find_places(tried: Tried) -> None:
-    """Rebuild the hash table ``tried.places``, which must be empty, from the rows in ``pool``."""
+    """Enter all configurations of ``tried.pool`` into the empty hash table ``tried.places``."""
     for at in range(tried.scalars[POOL]):
         tried.places[_place(tried, tried.pool[at])] = at + 1
 
@@ -308,8 +309,8 @@ def _choose(mode: int, guess: Guess, tried: Tried) -> int:
     """Build the next configuration to visit, in ``tried.scratch``; backtrack where necessary.
 
     It extends the configuration on top of the search stack by one op, trying answered ops before
-    indeterminate ones. Return ``FINISHED`` if one was built, ``STUCK`` if nothing is left to try,
-    or ``STEPS_MISSING`` if the caller must first get a state transition from the Python model.
+    indeterminate ones. Return ``FINISHED`` on success, ``STUCK`` if nothing is left to try, or
+    ``STEPS_MISSING`` if the caller must first get a state transition from the Python model.
     """
     scalars, answered = tried.scalars, guess.begun.size
     while scalars[DEPTH]:

@@ -1,4 +1,4 @@
-"""Encode the operations of one object and its model as numbers."""
+"""Encode a model, and the operations on one object, as numbers."""
 
 from __future__ import annotations
 
@@ -38,15 +38,15 @@ from hearsay.histories.values import identity
 _SHIFT: Final = 2**50
 """An offset that keeps a counter's values positive, since negative states are error codes."""
 _CODES_MAX: Final = 2**31
-"""The size above which ``_kinds`` renumbers the integers into which it packs each op's fields.
+"""A guard against overflow in ``_kinds``, which packs the fields of each op into one int64.
 
-Packing one more field multiplies them, and the product must still fit into 64 bits.
+If any packed value exceeds this limit, all are renumbered from 0 before the next field is added.
 """
 _OK: Final = OUTCOMES.index("ok")
 _FAILED: Final = OUTCOMES.index("fail")
 _READ: Final = FUNCTIONS.index("read")
 _BEYOND_COLUMNS: Final = FUNCTIONS.index("transfer")
-"""The index in ``FUNCTIONS`` from which on calls carry more data than ``Columns`` can hold."""
+"""Functions at this index of ``FUNCTIONS`` or later have more data than ``Columns`` can hold."""
 
 
 class Steps(Generic[State]):
@@ -90,7 +90,7 @@ class Encoded(Generic[State]):
         rows: The position of each of these in the ``ops`` passed to ``encode``.
         states: The model's state for each state number; None for a counter, whose numbers are sums.
             States that no answer can tell apart may share a number past the end of this list, such
-            as all strings that no read can follow (see ``told.py``).
+            as all strings that are not a prefix of any read's answer (see ``told.py``).
         steps: The model's step function on state numbers; None if the kernel needs no callback.
     """
 
@@ -113,7 +113,7 @@ def encode(
 ) -> Encoded[State]:
     """Encode one object's operations as numbers; pass ``columns`` if they are already computed.
 
-    If the model is a set, ``apart`` allows judging each of its elements as a separate object.
+    If ``apart`` is true and the model is a set, its elements may be judged as separate objects.
 
     Cost: O(n log n), and O(n) steps in Python if there are no columns yet.
     """
@@ -182,7 +182,7 @@ def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
-    """Number the calls in ``examples`` (one op of each kind), so that equal calls share a number.
+    """Give each op in ``examples`` a number, shared by ops with equal calls whatever the answer.
 
     The search uses these numbers (``Problem.asks``) only to match indeterminate ops with answered
     ones. If there are no indeterminate ops, each example simply gets a number of its own.
@@ -198,8 +198,8 @@ def _sums(
 ) -> tuple[int, list[tuple[int, int]]] | None:
     """Return a counter's initial sum, and (sum required afterwards, amount added) for each op.
 
-    All sums are offset by ``_SHIFT`` to make them positive. Return None if a sum may be too large
-    for that, or if an answer is not a sum.
+    All sums are offset by ``_SHIFT`` to make them positive. Return None if an answer is not a sum,
+    or if ``count`` ops could add up to more than that offset.
     """
     first = model.first_sum
     pairs: list[tuple[int, int]] = []

@@ -1,8 +1,8 @@
 """Run the compiled searches, and decide how many configurations they keep.
 
-The kernels return here when they need more memory, or a state transition from the Python model. The
-depth-first search goes first, and then alternates with the breadth-first search until one of them
-finishes. A *traced* search, which records the linearization, is breadth first only.
+The kernels return to this module when they need more memory, or a state transition from the Python
+model. The depth-first search goes first, and then alternates with the breadth-first search until
+one of them finishes. A *traced* search, which records the linearization, is breadth first only.
 """
 
 from __future__ import annotations
@@ -68,28 +68,28 @@ _WIDER: Final = 4
 _ATTEMPTS: Final = 4
 """The number of times that a stuck search retries from a checkpoint, with more configurations."""
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
-"""A search that gets stuck this many times in one place tries cheaper proofs of a violation."""
+"""After this many dead ends without progress, try to prove a violation without a full search."""
 _FARTHER: Final = 4
-"""The factor by which a stuck search goes farther back in the history on each retry."""
+"""Each retry after a dead end goes back this many times as many checkpoints as the last one."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
-"""The sizes, in ops, of the excerpts that are checked alone where the search gets stuck."""
+"""The sizes, in ops, of the history excerpts around a dead end that are checked on their own."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
-"""The most configurations to spend on one short excerpt of the history: a tenth of a second."""
+"""The most configurations to try on one excerpt of the history; they take about 0.1 s."""
 _EVENTS_BETWEEN: Final = 256
 """The number of events between two checkpoints, to which a stuck search can go back."""
 _EVENTS_BETWEEN_MAX: Final = 1024
-"""The most events between two checkpoints; longer gaps save kernel calls on easy histories."""
+"""The most events between two checkpoints of the search. Rare checkpoints save kernel calls."""
 _EASY_ROWS: Final = 4
-"""The search counts as easy while it keeps at most this many configurations."""
+"""Checkpoints become rarer while the search keeps at most this many configurations."""
 _ROWS_AT_FIRST: Final = 1 << 12
 _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
-"""The number of configurations made between two checks of the deadline: tens of milliseconds."""
+"""The deadline is checked after this many configurations, which take tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
-"""The configurations per op that the depth-first search may try before any other search starts."""
+"""The depth-first search may try this many configurations per op before the other one starts."""
 _WORK_PER_STATE: Final = 50
-"""The limit on configurations made in total, as a multiple of ``Budget.states_max``."""
+"""A search may hold ``Budget.states_max`` configurations at once, and try this many times that."""
 
 
 def decide(
@@ -132,13 +132,13 @@ def decide(
 def _decide_each(
     operations: Operations, part: Int32s, budget: Budget, *, traced: bool
 ) -> Answer[Refuted]:
-    """Judge several objects separately, and return the worst answer; no order is recorded.
+    """Judge several objects separately, and return the worst answer, without a linearization.
 
     ``part`` has the object number of each op. For most objects, setting up a search costs more than
     running it. So one short depth-first search tries many objects together. If it finds no
     linearization, the group is halved, down to single objects.
     """
-    assert not traced, "cannot record one linearization of objects that are judged separately"
+    assert not traced, "objects that are judged separately have no joint linearization to record"
     explored = 0
     undecided: Undecided | None = None
     of_op = part.astype(np.int64)
@@ -174,7 +174,7 @@ def _decide_each(
 def _guessed(
     operations: Operations, rows: Int64s, objects: Int64s, budget: Budget
 ) -> Linearizable | None:
-    """Run a short depth-first search on several objects; None unless it linearizes them all."""
+    """Try briefly to linearize several objects in one depth-first search; None if that fails."""
     chain = one_after_another(operations, rows, objects)
     answer = DepthFirst(chain, budget, None).answer_within(GUESSES_PER_OP * chain.kind.size)
     return answer if isinstance(answer, Linearizable) else None
@@ -183,7 +183,7 @@ def _guessed(
 def decide_from_any_value(
     part: Operations, budget: Budget, *, look_ahead: bool = True
 ) -> Answer[Refuted]:
-    """Decide whether a stretch of a register's history is linearizable from some initial value.
+    """Decide whether any initial value makes an excerpt of a register's history linearizable.
 
     An operation marked in ``part.early`` may also have taken effect before the stretch began.
     """
@@ -225,7 +225,7 @@ class _OutOfBudget(Exception):
 
 
 class _Run:
-    """One breadth-first search: the kernel's arrays, and checkpoints to go back to when stuck."""
+    """One breadth-first beam search: the kernel's arrays, and checkpoints to retry from."""
 
     def __init__(
         self,
@@ -251,9 +251,9 @@ class _Run:
         self._memory.frontier[: len(initial), 0] = initial
         self._memory.scalars[ROWS] = len(initial)
         self.work_max = _WORK_PER_STATE * budget.states_max
-        """The total number of configurations after which the search gives up."""
+        """The search gives up once it has tried this many configurations."""
         self.whole: Operations | None = None
-        """A register's full history, to try cheaper proofs on when stuck; None disables them."""
+        """A register's history, for ``_counted`` and ``_refuted_nearby``; None skips both."""
         self.rival: DepthFirst | None = None
         """The depth-first search that takes turns with this breadth-first search."""
         self.foresees = True
@@ -264,9 +264,9 @@ class _Run:
         self._snapshots = [self._exact]
 
     def already(self, slots: Sequence[int]) -> None:
-        """Add an initial configuration for each subset of some ops that may have happened already.
+        """Allow for ops that may have taken effect before this excerpt of the history began.
 
-        ``slots`` has the bit position of each of these ops.
+        Start from every subset of them. ``slots`` has each one's bit position in a configuration.
         """
         for slot in slots:
             rows = int(self._memory.scalars[ROWS])
@@ -359,8 +359,8 @@ class _Run:
     def _counted(self, whole: Operations) -> Refuted | None:
         """Return a proof that some value appeared more often than it was written, or None.
 
-        A search would take too long: it would try every way of choosing which indeterminate write
-        produced which value.
+        Counting is fast. Searching for the same violation would try every way of choosing which
+        indeterminate write produced which value.
         """
         short = overdrawn(whole) if self._layout.lanes else None
         if short is None:
@@ -377,9 +377,9 @@ class _Run:
     def _refuted_nearby(self, whole: Operations, row: int) -> Refuted | None:
         """Look for a violation in short excerpts of the history; return its proof, or None.
 
-        The excerpts surround the completion of the op with index ``row``, where the search is
-        stuck. Unless ``foresees`` is set, they end there, so that the op is the first impossible
-        answer.
+        The search is stuck at the completion of op number ``row``. The excerpts begin before that
+        completion. They extend past it only if the search looks ahead (``self.foresees``);
+        otherwise the proof must blame that very op.
         """
         for size in _NEARBY_SIZES:
             rows, part = stretch(whole, row, size, beyond=size if self.foresees else 0)
@@ -396,7 +396,7 @@ class _Run:
     def _advance(self, width: int, until: int) -> int:
         """Run the kernel up to event ``until`` (-1: the end); return its status code.
 
-        Enlarge arrays or ask the model as the kernel requires. ``width`` is the beam width, or 0.
+        Supply memory and state transitions on demand. ``width`` is the beam width; 0 is unlimited.
         """
         while True:
             status = kernel.advance(
@@ -507,7 +507,7 @@ class _Run:
         )
 
     def _learn_steps(self) -> None:
-        assert self._step is not None, "a step is missing, but there is no model to ask"
+        assert self._step is not None, "no model to ask for a missing state transition"
         self._memory = with_steps(self._memory, self._layout.problem.need.size, self._step)
 
     # -- answers

@@ -35,10 +35,10 @@ from hearsay.histories.columns import Int64s
 
 @bare_inner_jit
 def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
-    """Return whether the order of its process allows the op in ``slot`` to take effect next.
+    """Return whether the op in ``slot`` need not wait for the previous op of its process.
 
-    It does unless the process's previous op (``Problem.after``) has not yet taken effect in the
-    configuration ``row``. A *slot* is the bit position of an op in flight.
+    It must wait until that op (``Problem.after``) has taken effect in the configuration ``row``. A
+    *slot* is the bit position of an op in flight.
     """
     before = np.int64(problem.after[window.slot_op[slot]])
     return before < 0 or is_linearized(problem, window, before, row)
@@ -58,7 +58,7 @@ def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> boo
 
 @bare_inner_jit
 def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: Int64s) -> None:
-    """Linearize every waiting read-only op whose answer fits the configuration ``row``.
+    """Linearize every read-only op in flight whose answer fits the configuration ``row``.
 
     This is rule 2 in ``search/search.py``.
     """
@@ -84,7 +84,7 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
 
 @bare_inner_jit
 def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
-    """Return whether an op in flight can still write ``value`` in the configuration ``row``."""
+    """Return whether the configuration ``row`` has an unused op in flight that writes ``value``."""
     words = window.masks.shape[1]
     for word in range(words):
         left = window.masks[MUTATORS, word] & ~row[1 + word]
@@ -107,7 +107,7 @@ def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
     """Return whether the configuration ``row`` is doomed because it has overwritten a value.
 
     ``left`` is that value. The result is true if some op still has to see it, and no op can write
-    it again in time (rule 8 in ``kernel.py``).
+    it again before that op completes (rule 8 in ``kernel.py``).
     """
     # ``in_time <= installed`` means that no further installer of the value is invoked before the op
     # returns, so the op depends on those invoked so far.
@@ -126,9 +126,11 @@ def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
 
 @bare_inner_jit
 def _hide(problem: Problem, window: Window, row: Int64s) -> None:
-    """Linearize the writes in flight that nobody reads, just before they are overwritten.
+    """Mark all unread writes in flight as linearized in the configuration ``row``.
 
-    This is rule 7 in ``kernel.py``.
+    A write is unread if no op can have seen its value. The caller is about to linearize a write
+    that overwrites them, so they do no harm here and need not be tried later (``kernel.py``, rule
+    7).
     """
     for word in range(window.masks.shape[1]):
         hidden = window.masks[HIDING, word] & ~row[1 + word]
@@ -150,7 +152,8 @@ def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, ne
     Return the index of its new last entry. The ops are added in the order of invocation, which
     keeps the order of every process.
 
-    ``first`` selects the ops: it is the word at which the bits of mutators, or of observers, begin.
+    A configuration has one bitmask for ops that may change the state, and one for read-only ops.
+    Only one is compared: the one that begins at the array index ``first``.
     """
     last = -1
     while True:
@@ -180,10 +183,10 @@ def _arrive(
     wave_op: int,
     traced: bool,
 ) -> bool:
-    """Finish a new configuration and add it to ``memory.pool``; return false if that is full.
+    """Finish a new configuration and add it to ``memory.pool``; return false if the pool is full.
 
     The caller has built it in ``memory.scratch[0]``, by applying ``op`` to ``memory.pool[source]``.
-    This function sets its state to ``after``, and linearizes the read-only ops that fit that state.
+    ``after`` is the resulting state. The read-only ops that fit this state are linearized too.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]
@@ -219,7 +222,7 @@ def expand(
 ) -> bool:
     """Extend the configuration ``memory.pool[at]`` by one op, in every possible way.
 
-    Add the results to ``memory.pool``, and return false if that is full. ``wave_op`` is the op
+    Add the results to ``memory.pool``, and return false if the pool is full. ``wave_op`` is the op
     whose completion is being processed.
     """
     words = window.masks.shape[1]
@@ -269,9 +272,9 @@ def _goes_first(window: Window, row: Int64s, slot: int) -> bool:
 def _expand_lanes(
     mode: int, problem: Problem, window: Window, memory: Memory, at: int, wave_op: int, traced: bool
 ) -> bool:
-    """Extend the configuration ``memory.pool[at]`` by each indeterminate op that fits.
+    """Extend the configuration ``memory.pool[at]`` by each indeterminate op that can come next.
 
-    Add the results to ``memory.pool``, and return false if that is full.
+    Add the results to ``memory.pool``. Return false if the pool is full.
     """
     words = window.masks.shape[1]
     row = memory.scratch[0]

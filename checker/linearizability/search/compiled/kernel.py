@@ -1,20 +1,21 @@
 """Go through the events of a history, and keep the configurations that explain them.
 
-Each configuration is stored as a *row* of words; the package's docstring has a picture and an
-example. Pruning rules keep their number small. Rules 1 to 5 are those of the search in Python
-(``hearsay.checker.linearizability.search.search``); these are added:
+The events are invocations and completions. Each configuration is stored as a *row* of 64-bit words;
+the package's docstring has a picture and an example. Pruning rules keep the number of rows small.
+Rules 1 to 5 are those of the search in Python (``hearsay.checker.linearizability.search.search``);
+these are added:
 
-6. If open operations have the same effect, the one that returns first is linearized first, and an
-   answered one before an indeterminate one.
+6. If operations in flight have the same effect, the one that returns first is linearized first, and
+   an answered one before an indeterminate one.
 7. An answered write whose value no op can have read is *hidden*: it is linearized right before the
    next *blind* operation, one that replaces the value whatever it was.
 8. A value is not overwritten if some op still has to see it and no op can write it again.
-9. An indeterminate write can do anything that an indeterminate compare-and-set to the same value
-   can.  So a row in which the write is still unused is at least as good as one in which the
-   compare-and-set is.
+9. An indeterminate "write 5" can do anything that an indeterminate "cas 1 to 5" can.  So of two
+   otherwise equal rows, the one that has used up the cas is kept, and the one that has used up the
+   write is dropped.
 
 The kernel can pause between any two rows and resume later: it keeps all its state in arrays, and
-expanding a row twice does no harm.
+computing a row's successors twice does no harm.
 """
 
 from __future__ import annotations
@@ -109,9 +110,9 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
     """Update ``window.lane_writer`` for a new lane (a group of equal indeterminate ops).
 
-    That array links each lane to a lane of plain writes that store the same value. An unused write
-    can do whatever an unused compare-and-set to that value can, which lets the search drop more
-    configurations (rule 9 above). Ops that must follow another op of their process are excluded.
+    That array links, say, a lane of "cas 1 to 5" to a lane of "write 5". The write can stand in for
+    the cas, which lets the search drop more configurations (rule 9 in the module's docstring). A
+    lane gets no link if its op must wait for an earlier op of the same process.
     """
     op = window.lane_op[lane]
     if problem.after[op] >= 0:
@@ -149,8 +150,9 @@ def _invoke(
 ) -> int:
     """Handle the invocation of ``op``; if it is read-only, linearize it wherever it fits already.
 
-    Return ``FINISHED`` on success. Otherwise nothing was done, and the caller must first make room
-    for recording linearizations (``TRAILS_FULL``) or ask the model (``STEPS_MISSING``).
+    Return ``FINISHED`` on success. Two other results mean that nothing was done, and that the call
+    must be repeated: ``TRAILS_FULL`` asks for more room to record linearizations, and
+    ``STEPS_MISSING`` for state transitions from the Python model.
     """
     scalars = memory.scalars
     observer = problem.certain[op] and problem.observer[op]
@@ -195,7 +197,7 @@ def _free(window: Window, lane: int) -> None:
 def _expire(window: Window, memory: Memory, lane: int) -> None:
     """Forget a lane (a group of equal indeterminate ops) that can no longer affect any answer.
 
-    Each configuration counts how many of these ops took effect. Reset that counter for reuse.
+    Each configuration counts how many of these ops took effect. Reset that counter for a new lane.
     """
     _free(window, lane)
     place = 1 + 2 * window.masks.shape[1] + (lane >> 2)
@@ -208,7 +210,7 @@ def _expire(window: Window, memory: Memory, lane: int) -> None:
 def _seed(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     """Begin to handle the completion of ``op``: copy the current configurations to the work list.
 
-    The work list is ``memory.pool``. Return false if it is full.
+    The work list is ``memory.pool``. Return false if the list is full.
     """
     scalars = memory.scalars
     if not scalars[IN_WAVE]:
@@ -253,7 +255,7 @@ def _linearize(
     limit: int,
     traced: bool,
 ) -> int:
-    """Handle the completion of ``op``: extend each configuration in all ways until it includes it.
+    """Extend each configuration in all possible ways to include ``op``, which is now completing.
 
     The results replace the current configurations. Return ``FINISHED`` on success, ``STUCK`` if
     there are no results, or another status code if the kernel must stop early.
@@ -295,7 +297,7 @@ def _linearize(
 
 @bare_inner_jit
 def _strike_out(problem: Problem, memory: Memory, op: int) -> None:
-    """Free the bit of a completed op that has already taken effect in every configuration.
+    """Clear the bit of a completed op in all configurations, which have all linearized it already.
 
     Distinct configurations stay distinct, so there are no duplicates to remove.
     """
@@ -321,7 +323,7 @@ def advance(
         width: The beam width. When an op completes, stop once this many configurations explain its
             answer; 0 means find all.
         work: Pause after making this many configurations.
-        until: Pause before the event with this number.
+        until: Pause before the event (invocation, completion or expiry) with this number.
         traced: If true, record the linearization that leads to each configuration.
     """
     scalars = memory.scalars
@@ -353,7 +355,7 @@ def advance(
 
 @bare_jit
 def replay(mode: int, problem: Problem, window: Window, event: int) -> None:
-    """Fill the empty ``window`` with the operations that are open just before ``event``."""
+    """Fill the empty ``window`` with the ops in flight just before event number ``event``."""
     for at in range(event):
         op = np.int64(problem.event_op[at])
         if problem.event_type[at] == INVOKE:

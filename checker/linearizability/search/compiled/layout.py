@@ -1,9 +1,10 @@
 """Turn encoded operations into the events that the kernel goes through.
 
-Everything that depends only on time is computed here once, in O(n log n). Events are numbered. Each
-answered op gets a *slot* (a bit position in a configuration), and each group of equal indeterminate
-ops a *lane* (a counter). For a register, tables say when each value still has to be seen and can
-still be written.
+Everything that depends only on time is computed here once, in O(n log n). Invocations and
+completions (the *events*) are numbered in time order. Each answered op gets a *slot* (a bit
+position in a configuration), and each group of equal indeterminate ops a *lane* (a counter). For a
+register, further tables tell the search whether a later read still needs a value, and whether a
+later write can supply it.
 """
 
 from __future__ import annotations
@@ -28,13 +29,13 @@ from hearsay.histories.columns import Bools, Int32s, Int64s, UInt8s
 from hearsay.histories.op import FOREVER
 
 _NEVER: Final = 2**31 - 1
-"""The number of an event that never comes."""
+"""An event number later than all real ones, for an event that never comes."""
 _EARLY_MAX: Final = 8
-"""The limit on writes that are tried both before and within an excerpt of the history.
+"""The most answered writes in flight at the start of an excerpt that are handled exactly.
 
-This concerns answered writes and compare-and-sets that are in flight when the excerpt begins (see
-``stretch``). Each doubles the configurations. If there are more, they are all treated as
-indeterminate instead.
+Such a write (or compare-and-set) took effect either before or during the excerpt (see ``stretch``).
+The search tries both cases, so each write doubles its work. If there are more, they are all treated
+as indeterminate instead.
 """
 
 
@@ -104,10 +105,11 @@ class Operations:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """A history that is ready for the kernel.
+    """A history, converted to the arrays (``problem``) that the breadth-first kernel reads.
 
-    ``rows`` maps each op of ``problem`` to its row in ``Operations``. ``slots`` and ``lanes`` are
-    the most slots and lanes in use at one time (see the package's docstring).
+    ``rows`` maps each op of ``problem`` to its index in the original ``Operations``. A
+    configuration needs room for ``slots`` answered ops in flight, and for ``lanes`` counters, each
+    for a group of equal indeterminate ops.
     """
 
     problem: Problem
@@ -120,10 +122,10 @@ def stretch(operations: Operations, last: int, size: int, beyond: int) -> tuple[
     """Cut a *stretch*, a short excerpt, out of the history; return its op indices and its ops.
 
     It surrounds the completion of the op with index ``last``. ``size`` is the number of invocations
-    to include before that completion, and ``beyond`` the number of completions after it. An op that
-    was open when the stretch began may have happened before the stretch; one that is still open at
-    the end counts as indeterminate. If the stretch has no linearization from any initial value, the
-    whole history has none.
+    to include before that completion, and ``beyond`` the number of completions after it. An op in
+    flight at the start is allowed to take effect before the stretch; one in flight at the end
+    counts as indeterminate. If the stretch has no linearization from any initial value, the whole
+    history has none.
     """
     middle = operations.completed[last]
     returns = np.sort(operations.completed[operations.completed != FOREVER])
@@ -155,8 +157,8 @@ def one_after_another(operations: Operations, rows: Int64s, objects: Int64s) -> 
     """Join several objects' histories into one that is linearizable exactly if all are.
 
     The objects' ops are shifted to disjoint time ranges, with an extra op in between that restores
-    the initial state. ``objects`` has the object number of each of the ``rows``, and must be
-    ascending. All these ops must be answered.
+    the initial state. ``rows`` has the indices of the ops, which must all be answered. ``objects``
+    has their object numbers, and must be ascending.
     """
     part = operations.only(rows)
     # Times are replaced by counts of invocations, so that shifting them cannot overflow.
@@ -184,8 +186,8 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
 
     Args:
         operations: The history of one object, as numbers.
-        look_ahead: If true, drop configurations of a register that contradict later answers. The
-            search may then report a violation at a completion before the first impossible answer.
+        look_ahead: If true, use later answers to prune the search (registers only). A violation may
+            then be reported at an earlier op than the first one with an impossible answer.
     """
     certain = operations.completed != FOREVER
     rows = np.flatnonzero(certain | (operations.observer == 0))
@@ -233,7 +235,7 @@ def lay_out_guess(operations: Operations) -> Guess:
 
 
 def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
-    """Return for each op the number of the last event at which its effect could be observed."""
+    """Return for each op the last event (by number) at which its effect could be observed."""
     if part.mode != REGISTER:
         return np.full(part.kind.size, _NEVER, dtype=np.int32)
     until = _seen_until(part, invoked_at, returned_at)
@@ -242,9 +244,10 @@ def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) ->
 
 
 def _events(part: Operations) -> tuple[Int32s, Int32s]:
-    """Return the numbers of the events at which each op is invoked and returns, shapes (n,).
+    """Number all invocations and completions (the *events*) in time order.
 
-    At one instant invocations come first; an op that never returns gets ``_NEVER``.
+    Return two arrays with one entry per op: the number of its invocation, and that of its
+    completion (``_NEVER`` if it has none). At equal times, invocations come first.
     """
     returning = np.flatnonzero(part.completed != FOREVER)
     order = returning[np.argsort(part.completed[returning], kind="stable")]
@@ -275,7 +278,11 @@ def _number_events(
 
 
 def _after(part: Operations) -> Int32s:
-    """Return for each op its process's previous op, or -1 if any time passed between the two."""
+    """Find the ops that began at the very instant at which their process's previous op ended.
+
+    Timestamps alone would let the search swap the two. Return an array with the index of the
+    previous op for each such op, and -1 for all others.
+    """
     after = np.full(part.process.size, -1, dtype=np.int32)
     order = np.argsort(part.process, kind="stable")
     earlier, later = order[:-1], order[1:]
@@ -337,7 +344,8 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
     """Return for each register value the number of the last event at which an op may need it.
 
     That is the last completion of an op that saw the value. An indeterminate compare-and-set from x
-    to y may need x for as long as y is needed. An extra last entry, -1, serves the index ``ANY``.
+    to y may need x for as long as y is needed. The array ends with an extra -1 ("never"), so that
+    it can also be indexed with ``ANY``, which is -1.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     until = np.full(part.values + 1, -1, dtype=np.int32)
@@ -360,11 +368,14 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
 def _groups(
     certain: UInt8s, kind: Int32s, after: Int32s, until: Int32s
 ) -> tuple[Int32s, Int32s, Int32s, Int32s]:
-    """Group the indeterminate ops by ``kind``, so that the search can count them per group.
+    """Group the indeterminate ops with equal calls, so that the search can count them per group.
 
-    Return four arrays: the group of each op; each group's offset in the third array; the members of
-    all groups; and the last event at which each group's effect could be observed. An op that must
-    follow another op of its process is a group of its own.
+    An op that must wait for an earlier op of its process is a group of its own. Return four arrays:
+
+    1. Each op's group, or -1 for an answered op.
+    2. The offset at which each group begins in the third array.
+    3. The ops of all groups.
+    4. For each group, the number of the last invocation or completion that may observe its effect.
     """
     current: dict[int, int] = {}
     groups: list[list[int]] = []
@@ -394,7 +405,7 @@ def _allocated(
     counter). Both are reused. The events are invocations, completions, and the freeing of lanes.
 
     Return four arrays: the type of each event, the op of each event, the slot or lane of each op,
-    and the pair (number of slots, number of lanes).
+    and [number of slots, number of lanes].
     """
     returning = np.flatnonzero(certain)
     base = np.zeros(invoked_at.size + returning.size, dtype=np.int32)
@@ -427,7 +438,7 @@ def _allocate(
     lane_of: Int32s,
     sizes: Int32s,
 ) -> int:
-    """Run the compiled loop of ``_allocated``, and return the number of events.
+    """Assign slots and lanes, and list the events, for ``_allocated``; return the event count.
 
     The last five arguments receive the results. ``base`` lists the ops in the order of their
     events: ``op`` for an invocation, and ``~op`` for a completion.
@@ -460,7 +471,7 @@ def _allocate(
 
 @inner_jit
 def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
-    """Reserve and return the lowest free index of ``used``; ``sizes[which]`` tracks the peak."""
+    """Reserve and return the lowest free index of ``used``; keep ``sizes[which]`` above it."""
     free = 0
     while used[free]:
         free += 1
@@ -472,10 +483,11 @@ def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
 def _look_ahead(
     part: Operations, certain: UInt8s, event_type: UInt8s, event_op: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
-    """Compute the tables that tell whether an overwritten value can return before it must be seen.
+    """Compute the tables that tell the search when it must not overwrite a register's value.
 
-    They are ``in_time``, ``needer_from`` and ``least_in_time`` of ``Problem``, and serve rule 8 in
-    ``kernel.py``.
+    It must not if a later read returned that value, and no write can restore it before that read
+    completes (rule 8 in ``kernel.py``). Return three arrays, which ``Problem`` describes:
+    ``in_time``, ``needer_from`` and ``least_in_time``.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     need[certain == 0] = ANY
@@ -499,8 +511,8 @@ def _foresee(
 ) -> None:
     """Count, for each op that saw a value, the writes of that value invoked before it completed.
 
-    The counts go to ``in_time``. For each such op, ``least`` receives the minimum count among it
-    and the later ops that saw the same value.
+    The counts go to ``in_time``. ``least`` receives their suffix minima, per value: if the ops that
+    saw 5 have the counts 2, 1, 3, it gets 1, 1, 3. One lookup then covers all ops still to come.
     """
     installed = np.zeros(needer_from.size, dtype=np.int32)
     for at in range(event_type.size):
@@ -551,9 +563,8 @@ def _hide(
 ) -> None:
     """Mark in ``hides`` the answered writes (not compare-and-sets) that no op can have seen.
 
-    A write A is certainly overwritten once a write that began after A ended has ended too. Until
-    then, A waits in the queue ``waiting``. When it leaves the queue, it is marked unless some op
-    invoked so far saw its value and ended after A began.
+    A write A is certainly overwritten once a write that began after A ended has ended too. So an op
+    can have seen A only if it began before that moment, ended after A began, and saw A's value.
     """
     needed_until = np.full(values + 1, -1, dtype=np.int32)
     waiting = np.empty(need.size, dtype=np.int32)

@@ -46,7 +46,7 @@ class Overdrawn:
 
 
 def overdrawn(operations: Operations) -> Overdrawn | None:
-    """Return a proof that the register changed to a value more often than it was written, or None.
+    """Return a proof that some value appeared more often than it was written, or None.
 
     If there are proofs for several values, return the one whose last op completes first.
 
@@ -68,7 +68,7 @@ def overdrawn(operations: Operations) -> Overdrawn | None:
 
 
 def _rows_by(values: Int64s, wanted: Bools) -> dict[int, Int64s]:
-    """Map each entry of ``values`` to its ascending indices, where ``wanted`` is true."""
+    """Map each distinct value to the indices at which it occurs; skip those not ``wanted``."""
     rows = np.flatnonzero(wanted)
     order = rows[np.argsort(values[rows], kind="stable")]
     numbers, first = np.unique(values[order], return_index=True)
@@ -90,8 +90,11 @@ class _Seers:
         ended: list[int] = operations.completed[rows].tolist()
         self._ended: dict[int, int] = dict(zip(rows.tolist(), ended, strict=True))
         self._first: list[tuple[int, int]] = []
-        """Entry i is a pair (A, B) chosen from the ops ``rows[i:]``.  A is the op that ends first.
-        B is the first to end among those that saw a different value than A."""
+        """Entry i has two op indices, chosen from the i-th op to begin and all later ones.
+
+        They are the op that ends first, and the first to end that saw a different value than that
+        op.
+        """
         first = second = NOBODY
         for row in reversed(self._found):
             if self._ends_before(row, first):
@@ -125,8 +128,8 @@ class _Seers:
 def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]:
     """Return a pair of op indices for each time that the register provably changed to ``value``.
 
-    The first op of a pair saw a different value, and the second saw ``value`` afterwards. The first
-    pair has no first op, and holds ``NOBODY`` instead.
+    In a pair (A, B), op A saw a different value, and op B saw ``value`` afterwards. For the
+    earliest change, A is ``NOBODY``.
 
     Args:
         value: The value whose appearances are counted.
@@ -145,7 +148,7 @@ def _times(value: int, mine: _Seers, everybody: _Seers) -> list[tuple[int, int]]
 def _short(
     operations: Operations, times: Sequence[tuple[int, int]], bringers: Int64s
 ) -> Overdrawn | None:
-    """Find a period in which one value appeared more often than ops can have written it.
+    """Find a period in which the register changed to one value more often than it was written.
 
     Return the proof, or None. ``times`` lists the appearances of that value, as ``_times`` returns
     them. ``bringers`` has the indices of the ops that can write it.

@@ -9,23 +9,29 @@ from hearsay.histories.columns import Int32s, Int64s, UInt8s
 ANY: Final = -1
 """In ``Problem.need``: the op fits every state.  In ``Problem.put``: it changes no state."""
 ASK: Final = -2
-"""In ``Problem.put``: the next state must be looked up in the table of model steps."""
+"""A marker for "the next state depends on the current one, so look the transition up".
+
+It stands in ``Problem.put``, the array that otherwise holds the state that an op produces.
+"""
 
 REGISTER: Final = 0
 COUNTER: Final = 1
 TABLE: Final = 2
-"""Values of ``mode``, the three ways in which operations change the state: see ``rows.step``."""
+"""The kernel mode for general models, whose state transitions are looked up in a hash table.
+
+The other modes are ``REGISTER`` (an op sets the state) and ``COUNTER`` (an op adds to it).
+"""
 
 # The types of events.
 INVOKE: Final = 0
 RETURN: Final = 1
 EXPIRE: Final = 2
-"""The event at which a group of equal indeterminate ops can no longer affect any answer."""
+"""An event type: a group of indeterminate ops with equal calls can no longer affect any answer."""
 
 LANE_BITS: Final = 16
 LANES_PER_WORD: Final = 4
 LANE_MEMBERS_MAX: Final = 2**15 - 1
-"""The most indeterminate ops that can share one 16-bit counter (a *lane*) in a configuration.
+"""At most this many indeterminate ops share one 16-bit counter (a *lane*) in a configuration.
 
 The top bit stays 0, so that ``rows._covers`` can subtract four counters at once without a borrow
 spilling from one into the next.
@@ -35,10 +41,11 @@ spilling from one into the next.
 class Problem(NamedTuple):
     """The history as numbers, which the kernels only read.
 
-    Slots and lanes are explained in the package's docstring.  An *installer* of a value is an
-    operation that puts it there, a *needer* an answered one that must find it.
+    A configuration tracks each answered op in flight by a bit, whose position is the op's *slot*.
+    Indeterminate ops with equal calls form a *group* and share a counter, their *lane*. A *reader*
+    of a value is any answered op that saw it, including a compare-and-set.
 
-    Per event, in the order of time:
+    Per event (invocation, completion, or expiry of a lane), in time order:
         event_type, event_op: The event's type and its op.  An ``EXPIRE`` event has a lane instead.
     Per op:
         kind: A number shared by ops with the same call and answer.
@@ -48,18 +55,16 @@ class Problem(NamedTuple):
         returns: The event at which it returns.
         after: The previous op of its process if that ended just as this one began, else -1.
         followed: True if another op has it as ``after``.
-        hides: True if it is a write whose value no op can have found (rule 7 in ``kernel.py``).
-        in_time: If the op must find the value v, the number of installers of v that are invoked
-            before the op returns.
+        hides: True if it is a write whose value no op can have seen (rule 7 in ``kernel.py``).
+        in_time: The number of writes of v invoked before it returns, if it is a reader of v.
         group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
         asks: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        needer_from: The offset of the value's needers in ``least_in_time``, plus a final end
-            offset.
-        least_in_time: One entry per needer, in order of invocation: the minimum ``in_time`` of this
-            needer and all later needers of the value.
+        needer_from: Value v owns ``least_in_time[needer_from[v] : needer_from[v + 1]]``.
+        least_in_time: One entry per reader, in order of invocation: the minimum ``in_time`` of this
+            reader and all later readers of the value.
     Per group:
         member_from: The offset of the group's ops in ``members``.
         members: The ops of all groups, each group in the order of invocation.
@@ -87,7 +92,7 @@ class Problem(NamedTuple):
 
 
 class Window(NamedTuple):
-    """The operations that are open at the current event.
+    """The ops that are in flight at the point of the history that the search has reached.
 
     Each answered op has a *slot*, its bit position in a configuration.  Indeterminate ops with
     equal calls share a *lane*, a counter in a configuration.
@@ -96,13 +101,15 @@ class Window(NamedTuple):
         slot_op: The op, or -1.
         better: A bit set of the slots whose ops have the same call and answer, but complete
             earlier. Those ops are linearized first (rule 6 in ``kernel.py``).
-    masks: Four bit sets of slots, at the indices ``MUTATORS``, ``OBSERVERS``, ``HIDING``, ``TIED``.
+    masks: Four bit sets of slots: ops that may change the state (``MUTATORS``), read-only ops
+        (``OBSERVERS``), unread writes (``HIDING``), and ops that may have to wait for the previous
+        op of their process (``TIED``).
     Per lane:
         lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
         lane_count: The number of the lane's ops that were invoked so far.
         lane_writer: A lane (perhaps this one) of plain writes that store the same value as this
             lane's ops, or -1.
-        slack: Scratch space for ``rows._makes_up``.
+        slack: Scratch space for comparing two configurations.
     Per value, only for ``REGISTER``:
         installed: The number of ops invoked so far that write the value.
         needed: The number of answered ops invoked so far that must see the value.
@@ -120,13 +127,16 @@ class Window(NamedTuple):
 
 
 MUTATORS: Final = 0
-"""The index in ``Window.masks`` of the open ops that may change the state."""
+"""``Window.masks[MUTATORS]`` is the bitmask of the ops in flight that may change the state."""
 OBSERVERS: Final = 1
-"""The index in ``Window.masks`` of the open ops that are read-only."""
+"""``Window.masks[OBSERVERS]`` is the bitmask of the read-only ops in flight."""
 HIDING: Final = 2
-"""The index in ``Window.masks`` of the open writes whose value no op can have seen."""
+"""``Window.masks[HIDING]`` is the bitmask of the writes in flight that no op can have seen."""
 TIED: Final = 3
-"""The index in ``Window.masks`` of the ops that began just as their process's last op ended."""
+"""``Window.masks[TIED]`` is the bitmask of the ops in flight that may have to wait for another.
+
+Each of them began at the very instant at which the previous op of its process ended.
+"""
 
 
 class Memory(NamedTuple):
@@ -141,7 +151,7 @@ class Memory(NamedTuple):
     completion gets a new stamp. A bucket counts as empty unless its entry in ``stamps`` is the
     current stamp, so the table never needs clearing.
 
-    A traced search records each row's linearization (its *order*) as a linked list;
+    A traced search records each row's linearization as a linked list;
     ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)
     and the entry before it (``trail_parent``).
 
@@ -170,15 +180,15 @@ class Guess(NamedTuple):
     """The history as read-only arrays for the depth-first search, which guesses a linearization.
 
     Per answered op, in the order of invocation:
-        begun, ended: The events at which it is invoked and returns.
+        begun, ended: The ranks of its invocation and completion, among all of these in time order.
         after: The previous op of its process if that ended just as this one began, else -1.
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
-        member_from: The group's offset in the three arrays below, plus a final end offset.
+        member_from: Group g owns ``member_from[g] : member_from[g + 1]`` of the next three arrays.
     Per op in these groups, in the order of invocation:
         member_begun, member_after, member_kind: As for the answered ones.
     Per kind (ops with the same call and answer):
-        need, put: See ``rows.step``.
+        need, put: The state that it requires, and the state that it produces: see ``rows.step``.
 
     Only the length of ``bits`` is used: the size of a configuration's bitmask of linearized ops.
     """
@@ -202,9 +212,9 @@ class Tried(NamedTuple):
 
     ``pool`` has all configurations visited so far. ``deadline`` has for each of them the earliest
     completion among the ops that are not linearized yet. ``places`` is a hash table of pool indices
-    plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` has for each
-    stack entry the next answered op, or group of equal indeterminate ops, to try. The other arrays
-    are as in ``Memory``.
+    plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` says what to
+    try next at each stack entry: an answered op, or a group of equal indeterminate ops. The other
+    arrays are as in ``Memory``.
     """
 
     scalars: Int64s

@@ -21,7 +21,7 @@ class Refuted(NotLinearizable):
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
         ends: A pair for each possible state at that point: the state's number, and the rows of a
-            linearization that leads to it (empty unless the search was traced).
+            linearization that leads to it (empty unless the search recorded it).
         counted: A proof that some value appeared more often than it was written, if the violation
             was found that way.
         within: The rows and ops of a time interval that has no linearization from any initial
@@ -39,5 +39,5 @@ class Refuted(NotLinearizable):
 
 
 def ended_before(operations: Operations, row: int) -> int:
-    """Return the number of ops that completed before the op in ``row`` did."""
+    """Return the number of ops that completed before the op with index ``row`` did."""
     return int(np.count_nonzero(operations.completed < operations.completed[row]))

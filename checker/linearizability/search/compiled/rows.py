@@ -1,7 +1,8 @@
 """Compute state transitions, and compare and store the configurations of the compiled search.
 
-A configuration is stored as a *row* of words, which the package's docstring shows. New rows are
-collected in the *pool*, ``Memory.pool``. The numbered pruning rules are listed in ``kernel.py``.
+A configuration is stored as a *row* of 64-bit words, which the package's docstring shows. New rows
+are collected in the *pool*, ``Memory.pool``. The numbered pruning rules are listed in
+``kernel.py``.
 
 Numba recompiles a cached kernel only if the file that defines it has changed.  Hearsay's commands
 and tests work around that (``harness/kernel_cache.py``).  In any other program, touch ``kernel.py``
@@ -86,8 +87,8 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
     get from the Python model.
 
     The state must equal ``problem.need[kind]`` and becomes ``problem.put[kind]``. ``ANY`` means "no
-    requirement" or "no change", and ``ASK`` means "look the next state up in the table". For a
-    counter, ``put[kind]`` is added, and the new sum must equal ``need[kind]``.
+    requirement" or "no change", and ``ASK`` means "look the next state up in the hash table of
+    ``memory``". For a counter, ``put[kind]`` is added, and the new sum must equal ``need[kind]``.
     """
     need, put = problem.need, problem.put
     if mode == COUNTER:
@@ -124,10 +125,12 @@ def copy(target: Int64s, source: Int64s) -> None:
 def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
     """Return whether the configuration ``better`` makes the configuration ``worse`` redundant.
 
-    Both must have the same state and the same answered mutators linearized. Every read that still
-    waits in ``better`` must also wait in ``worse``. And ``better`` must have at least as many
-    indeterminate ops of each kind left, or substitutes for them (``_makes_up``). These are rules 4
-    and 9: see ``kernel.py``.
+    The caller has checked that they have the same state and have linearized the same answered
+    writes. Two conditions remain (rules 4 and 9: see ``kernel.py``):
+
+    - ``better`` has linearized every read that ``worse`` has.
+    - For each indeterminate op that is still unused in ``worse``, ``better`` has an unused op that
+      can do the same (see ``_makes_up``).
     """
     for at in range(1 + words, 1 + 2 * words):
         if better[at] & ~worse[at]:
@@ -141,11 +144,11 @@ def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
 
 @bare_inner_jit
 def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether unused indeterminate writes make up for other ops that ``better`` has spent.
+    """Return whether the configuration ``better`` can match each unused op of ``worse``.
 
-    ``better`` and ``worse`` are configurations. Suppose that only ``worse`` still has an
-    indeterminate compare-and-set to 5 left. That is no advantage if only ``better`` still has an
-    indeterminate write of 5 left, since the write can do the same job (rule 9 in ``kernel.py``).
+    Only indeterminate ops count. Each is matched by an unused op with the same call, or by an
+    unused write of the same value. For example, "write 5" can do whatever "cas 1 to 5" can (rule 9
+    in ``kernel.py``).
     """
     # For each lane of writes: how many more ``better`` has left than ``worse``, less those that
     # must stand for other operations that install the same value.
@@ -170,8 +173,9 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Add the configuration ``row`` to ``memory.pool``, and mark those that it makes redundant.
 
-    ``flag`` is its status (``PASSED`` or ``GOAL``), and ``words`` the length of each of its
-    bitmasks. Return its index in the pool, -1 if it is redundant itself, or -2 if the pool is full.
+    ``flag`` is ``GOAL`` if it has linearized the op that is now completing, else ``PASSED``.
+    ``words`` is the length of each of its bitmasks. Return its index in the pool, -1 if it is
+    redundant itself, or -2 if the pool is full.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     home = _home(memory, row, flag, words)
@@ -205,7 +209,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
 
 @bare_inner_jit
 def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
-    """Return the hash bucket of a configuration; ``flag`` is its status, ``PASSED`` or ``GOAL``."""
+    """Return the hash bucket of the configuration ``row``; the arguments are as for ``insert``."""
     key = row[0] * 2 + flag
     for at in range(1, 1 + words):
         key = mixed(key) ^ row[at]
@@ -223,7 +227,7 @@ def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
 
 @bare_jit
 def rehash(memory: Memory, words: int) -> None:
-    """Rebuild the hash table of the configurations in ``memory.pool`` after it was enlarged."""
+    """Rebuild the hash table of the configurations in ``memory.pool``, after the pool has grown."""
     scalars = memory.scalars
     for at in range(scalars[POOL]):
         if memory.pool_flag[at] == COVERED:
@@ -237,7 +241,7 @@ def rehash(memory: Memory, words: int) -> None:
 
 @bare_jit
 def learn(memory: Memory | Tried, keys: Int64s, values: Int64s) -> None:
-    """Put state transitions into the hash table ``step_keys``, which must have room for them."""
+    """Add state transitions to the hash table in ``memory``, which must have room for them."""
     last = memory.step_keys.size - 1
     for number in range(keys.size):
         at = mixed(keys[number]) & last
@@ -287,7 +291,8 @@ def compact(memory: Memory, roots: Int32s) -> None:
 def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
     """Mark all entries of one recorded linearization as in use, so that ``compact`` keeps them.
 
-    ``trail`` is the index of its last entry. A marked entry has 0 instead of -1 in ``moved``.
+    It is a linked list whose last entry is ``memory.trail_op[trail]``. Marking entry i changes
+    ``moved[i]`` from -1 to 0.
     """
     while trail >= 0 and moved[trail] < 0:
         moved[trail] = 0
@@ -298,7 +303,7 @@ def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
 def logged(memory: Memory, trail: int, op: int) -> int:
     """Append ``op`` to a recorded linearization, and return the index of the new entry.
 
-    The linearization is a linked list, and ``trail`` is the index of its last entry so far.
+    The linearization is a linked list whose last entry so far is ``memory.trail_op[trail]``.
     """
     at = memory.scalars[TRAILS]
     memory.trail_op[at] = op

@@ -40,8 +40,8 @@ def search_window(
     """Decide whether the operations of one object are linearizable, however many there are.
 
     The arguments are those of the Python ``search``, plus the ``columns`` of ``ops`` if the caller
-    has them.  Here ``states_max`` bounds the configurations kept at one time; fifty times as many
-    may be made in total.
+    has them.  Here ``budget.states_max`` bounds the configurations kept at one time; fifty times as
+    many may be made in total.
 
     Cost: the first call imports numba. The encoded operations take O(n) memory. The search itself
     needs memory only for the ops in flight at one time, unless ``traced`` asks it to record the
@@ -76,7 +76,7 @@ def search_window(
 
 
 class Nearby(Generic[State]):
-    """An excerpt of the history, near where the search got stuck, that is a violation by itself.
+    """A short excerpt of the history that is a violation by itself, found around a dead end.
 
     This is the compiled search's implementation of ``Stretch``.
     """
@@ -121,7 +121,7 @@ class Nearby(Generic[State]):
 
 
 class Refuter(Generic[State]):
-    """A checker for many subsets of the same operations, which it converts to arrays only once."""
+    """Checks many subsets of one history for linearizability, encoding the history only once."""
 
     def __init__(self, ops: Sequence[Op], model: Model[State]) -> None:
         self._encoded = encode(ops, model)
@@ -131,7 +131,7 @@ class Refuter(Generic[State]):
         """The effort so far: 1 per op or configuration, ``STEP_COSTS`` per call of the model."""
 
     def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
-        """Return whether the ops at ascending ``positions`` are a violation; None if unknown."""
+        """Return whether the ops at these sorted positions are a violation; None if unknown."""
         rows = self._place[list(positions)]
         # Failed operations have no row.
         part = self._encoded.operations.only(rows[rows >= 0])
@@ -160,10 +160,10 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
 
 
 def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
-    """Drop from ``refuted.ends`` (the states possible at the violation) those that cannot be shown.
+    """Drop the states that a report cannot print from ``refuted.ends``, the possible last states.
 
-    A state number past the end of ``encoded.states`` has no single model state to describe. For
-    example, all strings that no read can follow share one such number.
+    A state number past the end of ``encoded.states`` stands for many model states at once. For
+    example, one such number covers all strings that are not a prefix of any read's answer.
     """
     if encoded.states is None:
         return refuted
@@ -175,7 +175,7 @@ def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
 def _dead_ends(
     ops: Sequence[Op], encoded: Encoded[State], model: Model[State], op: Op, refuted: Refuted
 ) -> tuple[DeadEnd, ...]:
-    assert isinstance(op.outcome, Ok), "the search cannot get stuck at an op without an answer"
+    assert isinstance(op.outcome, Ok), "the search got stuck at an op that was never answered"
     ends: list[DeadEnd] = []
     for number, order in refuted.ends:
         state = encoded.state(number)

@@ -1,4 +1,4 @@
-"""Fill the kernels' table of steps, which are the model's state transitions (mode ``TABLE``)."""
+"""Fill the hash table in which the kernels look up a model's state transitions (*steps*)."""
 
 from __future__ import annotations
 

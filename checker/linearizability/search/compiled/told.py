@@ -1,9 +1,9 @@
 """Precompute what operations on texts and sets do, so that the model need not be asked.
 
 Texts: The state is a string that ops write, append to and read. A string matters only if some read
-returned it, or if appends can extend it to one that a read returned. From any other string, no read
-in the history can succeed before the next write. So all those strings share one state, called
-*lost*.
+returned it, or if appends can extend it to one that a read returned. If the state is any other
+string, no read in the history fits until the next write. So all those strings share one state,
+called *lost*.
 
 Sets: If no op reads the whole set, each element is an object of its own, either present or absent.
 """
@@ -34,8 +34,8 @@ class Precomputed:
 
     Attributes:
         initial: The number of the initial state.
-        states: The states by number. All strings that appends cannot extend to the answer of any
-            read share one number, past the end of this list.
+        states: The states by number. A string is listed only if appends can turn it into some
+            read's answer. All other strings share one number, past the end of this list.
         pairs: One ``(need, put)`` per kind: the state it requires and the state it produces, as in
             ``rows.step``.
         steps: The transition table for appends, whose result depends on the state before.

@@ -61,9 +61,9 @@ class Damaged:
         self._syncs: dict[NodeId, SyncLog] = {}
         self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
-        """The nodes that are allowed to exit right now, because of a disk fault.
+        """Has an entry for each node whose exit would now be excused by a disk fault.
 
-        The value is "" while the node runs, and describes its exit afterwards.
+        The value is "" while the node runs, and a description of its exit once it has exited.
         """
         self._took: dict[NodeId, str] = {}
         """Maps a node to a text that says how its restart with damaged files went."""
@@ -86,9 +86,9 @@ class Damaged:
     def _runs(self, node: NodeId) -> bool: ...
 
     def _preloading(self, node: NodeId, directory: Path) -> Mapping[str, str]:
-        """Prepare disk faults for ``node``; return the environment that preloads their library.
+        """Prepare disk faults for ``node``; return the environment variables that enable them.
 
-        This also opens the node's sync log, and records all its existing data as synced.
+        This also opens the log of the node's fsyncs, and records all its existing data as synced.
         """
         if self._recorder is None:
             return {}
@@ -126,15 +126,17 @@ class Damaged:
         return await asyncio.to_thread(self._files[node].tear, self._damage_rng)
 
     async def flip_bit(self, node: NodeId) -> Evidence:
-        """Damage a file of ``node``, unless too few other nodes would have undamaged files.
+        """Damage a file of ``node``, unless that would leave no majority with undamaged files.
 
         In a cluster of one or two nodes, one node may be damaged all the same: it must notice the
         damage, even if it cannot repair it.
         """
         others = [one for one, files in self._files.items() if files.damaged and one != node]
         if len(others) >= max(1, minority_size(len(self._files))):
-            whose = f"files of {', '.join(others)} are already damaged"
-            why = f"{whose}, and a majority of nodes must keep undamaged files"
+            why = (
+                f"files of {', '.join(others)} are already damaged, and a majority of nodes must"
+                " keep undamaged files"
+            )
             return Evidence(f"skipped, because {why}", effect=False)
         await self.kill(node)
         return await asyncio.to_thread(self._files[node].flip_bit, self._damage_rng)
@@ -145,10 +147,10 @@ class Damaged:
         return Evidence("; ".join(self._took.pop(node, f"restarted {node}") for node in down))
 
     async def _start_or_mend(self, node: NodeId) -> bool:
-        """Start a node whose files are damaged, and return whether it serves.
+        """Start a node whose files are damaged, and return whether it becomes ready.
 
-        A node may rightly refuse to start, so that is not reported as a crash. If it refuses, the
-        damage is undone, so that it can take part in the rest of the run with all its data.
+        A node may rightly refuse to start, so that is not reported as a crash. The damage is then
+        undone, so that the node can take part in the rest of the run with all its data.
         """
         if (refusal := await self._refusal(node)) is None:
             self._took[node] = f"{node} started despite its damaged files"
@@ -163,7 +165,7 @@ class Damaged:
         return False
 
     async def _refusal(self, node: NodeId) -> str | None:
-        """Start ``node``.  If it does not serve, kill it and return why; else return ``None``."""
+        """Start ``node``. Return ``None`` if it becomes ready; otherwise kill it and return why."""
         self._refusals[node] = ""
         try:
             await self._launch(node)
@@ -187,9 +189,9 @@ class Damaged:
         return node in self._disks and self._disks[node].refused > 0
 
     def _has_refused(self, death: Death) -> bool:
-        """Return whether a node was allowed to exit, because of damaged files or a full disk.
+        """Return whether damaged files or a full disk excuse a node's exit, so that it is no crash.
 
-        If ``_refusals`` has an entry for that node, also record there how it exited.
+        If another method is watching for this exit, leave a description in ``self._refusals``.
         """
         if death.name not in self._refusals:
             return self._lacks_room(NodeId(death.name))

@@ -27,7 +27,7 @@ LIBRARY: Final = "faketime/libfaketimeMT.so.1"
 PLACES: Final = ("/usr/lib", "/usr/lib/*-linux-gnu", "/usr/local/lib", "/usr/lib64")
 _PRECISION_S: Final = 0.001
 VARIABLE: Final = "HEARSAY_LIBFAKETIME"
-"""The environment variable that gives the path of libfaketime, to use instead of ``PLACES``."""
+"""The environment variable that gives the path of libfaketime, overriding the default locations."""
 
 
 def find_library() -> Path:
@@ -50,7 +50,7 @@ def find_library() -> Path:
 def who_is_deaf(root: int, library: str) -> str | None:
     """Say which process ignores a preloaded ``library``, and why; return ``None`` if none does.
 
-    Process ``root`` and all its descendants are examined.
+    The process with the ID ``root`` and all its descendants are examined.
     """
     for member in tree.living(root):
         process = tree.PROC / str(member.pid)
@@ -123,7 +123,7 @@ class FakeTime:
             self.lift(held.condition)
 
     async def read_back(self) -> Evidence:
-        """Check that ``date``, run under libfaketime, is off by the offset that was imposed.
+        """Run the program ``date`` under libfaketime, and check that it shows the imposed offset.
 
         Return empty evidence if ``date`` fails, or while the clock drifts or jumps back and forth,
         since the expected offset is then unknown.

@@ -36,7 +36,7 @@ class FullDisk:
         self._file.chmod(0o666)  # Any user may run the node.
 
     def free(self) -> Evidence:
-        """Undo one ``fill``, if any; return evidence of how many system calls it made fail."""
+        """Undo one ``fill``, if any; report how many system calls failed for lack of room."""
         if not self._held:
             return Evidence()
         refused = self.refused

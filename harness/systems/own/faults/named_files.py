@@ -25,7 +25,7 @@ BLOCK: Final = 1 << 16
 SPARED: Final = 1 << 14
 """No bit is flipped within this many bytes of the end of a file.
 
-If the file has grown by less than twice as much during the run, the margin is half its growth.
+If half of what the file has grown during the run is less than this, only that half is spared.
 """
 TORN_MAX: Final = 4
 """The most bytes that a simulated torn write appends: too few to be a whole record."""
@@ -54,7 +54,7 @@ class NamedFiles:
         self._before: dict[Path, int] = {}
 
     def begin(self) -> None:
-        """Record where each file's data ends before clients start, to recognize new data later."""
+        """Record each file's data size, to recognize new data later; call before clients start."""
         self._before = {path: content_size(path) for path in self.found()}
 
     @property
@@ -90,8 +90,11 @@ class NamedFiles:
         path = max(found, key=lambda path: path.stat().st_mtime_ns)
         name, size = path.relative_to(self._directory), path.stat().st_size
         if _is_preallocated(path):
-            ahead = "the file is preallocated, so the end of its data is unknown"
-            return Evidence(f"did not tear a write in {name}: {ahead}", effect=False)
+            return Evidence(
+                f"did not tear a write in {name}: the file is preallocated, so the end of its data"
+                " is unknown",
+                effect=False,
+            )
         with path.open("r+b") as file:
             before = self._before.get(path, 0)
             file.seek(before if before < size else 0)
@@ -131,7 +134,10 @@ class NamedFiles:
         return Evidence(f"lost nothing, because {why}", effect=False)
 
     def mend(self) -> bool:
-        """Undo every ``flip_bit``; return ``False`` if the node has changed a damaged byte."""
+        """Flip every damaged bit back, and return whether that was possible for all of them.
+
+        A byte that has been overwritten since ``flip_bit`` is left as it is.
+        """
         whole = True
         for one in reversed(self._flipped):
             if _byte(one.path, one.offset) == one.damaged:
@@ -158,8 +164,11 @@ class NamedFiles:
 
     def _nothing(self) -> Evidence:
         patterns = " or ".join(map(repr, self._patterns))
-        where = f"any file in {self._directory} that matches {patterns}"
-        return Evidence(f"damaged nothing: the node has not written to {where}", effect=False)
+        return Evidence(
+            f"damaged nothing: the node has not written to any file in {self._directory} that"
+            f" matches {patterns}",
+            effect=False,
+        )
 
 
 def _size(path: Path) -> int:

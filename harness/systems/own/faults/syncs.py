@@ -1,7 +1,7 @@
 """Find out what nodes have synced to disk, with a C library that is preloaded into them.
 
-The library is compiled from two files: ``record_syncs.c`` logs file syncs, and ``fill_disk.c``
-makes writes fail for ``FullDisk``.
+``record_syncs.c`` logs the syncs. The same library also contains ``fill_disk.c``, which makes
+writes fail for ``FullDisk``.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class SyncLog:
     """The record of what the processes of one node have synced since the run began."""
 
     def __init__(self, library: Path, file: Path) -> None:
-        """Create ``file``, to which ``library`` will append records; any user may write to it."""
+        """Create ``file``, world-writable, for ``library`` to append its records to."""
         file.touch()
         file.chmod(0o666)
         self._file = file
@@ -69,7 +69,7 @@ class SyncLog:
         }
 
     def add(self, files: Iterable[Path]) -> None:
-        """Count everything that ``files`` contain now as synced."""
+        """Count the current contents of these files as synced."""
         with self._file.open("ab") as log:
             for path in files:
                 log.write(_RECORD.pack(*inode_of(path), path.stat().st_size))
@@ -77,8 +77,8 @@ class SyncLog:
     def sizes(self) -> Mapping[Inode, frozenset[int]] | None:
         """Map each file to the set of sizes that it had at its syncs.
 
-        Return ``None`` if the node also syncs by other means than fsync and fdatasync, since the
-        log is then incomplete.
+        Return ``None`` if the node also syncs by other means than fsync and fdatasync, since those
+        syncs are not recorded.
         """
         found = defaultdict(set)
         for device, inode, size in _RECORD.iter_unpack(self._file.read_bytes()):

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 _PLACES: Final = ("usr/lib/postgresql/*/bin", "usr/local/sbin", "usr/sbin")
-"""Folders that are often not on PATH.  Matches of a pattern are tried in reverse order."""
+"""Globs for folders that are often not on PATH. Matches are tried in descending order of name."""
 
 
 def find_program(name: str, *, package: str) -> str:

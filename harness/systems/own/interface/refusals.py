@@ -1,4 +1,4 @@
-"""Recognize the errors after which a call certainly took no effect (``System.refusals``)."""
+"""Recognize the errors that mean that a call was certainly not executed (``System.refusals``)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _CODES: Final = ("sqlstate", "pgcode", "errno", "code")
 
 
 def is_refusal(error: BaseException, refusals: Iterable[Refusal]) -> bool:
-    """Return whether ``error`` matches one of ``refusals``: an exception class or an error code."""
+    """Return whether ``error`` matches one of the exception classes or codes in ``refusals``."""
     listed = tuple(refusals)
     classes = tuple(one for one in listed if isinstance(one, type))
     if isinstance(error, classes):
@@ -23,7 +23,7 @@ def is_refusal(error: BaseException, refusals: Iterable[Refusal]) -> bool:
 
 
 def _codes_of(error: object) -> Iterator[str]:
-    """Yield candidates for the code of ``error``, from the places where database drivers put it."""
+    """Yield whatever may be an error code, from the places where database drivers put one."""
     for name in _CODES:
         code = getattr(error, name, None)
         code = code() if callable(code) else code

@@ -23,7 +23,7 @@ def options_of(system: System) -> dict[str, Any]:
     """Return the type of each option of ``system`` by its name.
 
     Raises:
-        BadInput: The type of an attribute names something that does not exist.
+        BadInput: A type annotation in the system's class cannot be resolved.
     """
     found: dict[str, Any] = {}
     for kind in reversed(type(system).__mro__):

@@ -72,8 +72,9 @@ class System(abc.ABC):
     the nodes, puts a proxy on every link, makes calls through your clients, injects faults, and
     checks the answers, as it does with its own cluster.
 
-    Only ``connect``, and ``command`` or ``address``, must be written.  Each method may be an
-    ``async def`` or a plain ``def``; a plain one runs in a thread, and may block.
+    You must write ``connect``, and either ``command`` or (for nodes that are already running)
+    ``address``.  Each method may be an ``async def`` or a plain ``def``; a plain one runs in a
+    thread, and may block.
 
     An attribute that your class declares with a type and a value is an option of your system::
 
@@ -134,8 +135,8 @@ class System(abc.ABC):
     def address(self, node: Node) -> str | Awaitable[str]:
         """Return the "host:port" of a node that is already running; implement this or ``command``.
 
-        Clients reach the node through a proxy, so that their links can be broken.  All keys begin
-        with ``node.prefix``, so that one run does not see what another has left.
+        Clients reach the node through a proxy, so that their links can be broken. Such a node keeps
+        its data between runs, so Hearsay puts ``node.prefix`` before every key to keep runs apart.
         """
         raise NotImplementedError
 

@@ -29,13 +29,14 @@ STRANGERS_MAX: Final = 32
 
 
 class Gossip:
-    """The part of a node that keeps the gossip map and sends heartbeats.
+    """The part of a node that sends heartbeats and keeps the latest ``GossipRecord`` of each node.
 
     1. Records of other nodes are replaced as a whole and never edited.
     2. We have *news* of a node when it sends us a message, or when we learn that its record's
        counter or its heartbeat count (``Digest.beat``) has grown. Only that node raises these two
        numbers. We time news by our own clock; timestamps are never sent.
-    3. A message carries our own record and those that its target may lack, judging by digests.
+    3. A message carries our own record and those that its target may lack. Nodes tell each other
+       which records they have by sending summaries (``Digest``).
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -58,7 +59,7 @@ class Gossip:
         """The content of our own gossip record; when it changes, the record gets a new version."""
         self._own_digest: tuple[Digest, ...] = ()
         self._whole: tuple[Digest, ...] | None = None
-        """The digests of all records, cached for the current batch of outgoing messages."""
+        """The digests of all gossip records, cached for the current batch of outgoing messages."""
         self._turn: list[NodeId] = []
         self._rounds: deque[tuple[RequestId, Nanos, Term | None]] = deque()
         self._timeout = state.config.election_timeout_min_ns
@@ -72,7 +73,8 @@ class Gossip:
     def has_room_for(self, stranger: NodeId) -> bool:
         """Return whether we can keep track of ``stranger``, a node that is not a member.
 
-        At the limit, other non-members that have gone silent are forgotten to make room.
+        At most ``STRANGERS_MAX`` non-members are tracked. At that limit, the silent ones are
+        forgotten to make room.
         """
         strangers = [node for node in self._heard if node not in self.peers]
         if stranger in strangers or self._state.rules.has_room(len(strangers), STRANGERS_MAX):
@@ -133,9 +135,9 @@ class Gossip:
     ) -> None:
         """Note that a node is alive if a peer reports a higher heartbeat count for it.
 
-        Each item of ``digest`` has a node's record version and heartbeat count. It is ignored
-        unless we hold that same version. If a leader's count grew, its record is added to
-        ``changed``.
+        Each ``Digest`` gives a node's heartbeat count and the version of its gossip record. We use
+        the count only if we hold that version of the record. A sign of life from a leader must
+        reach the election logic, so the leader's record is then appended to ``changed``.
         """
         digests, retold = self._digests, self._retelling_is_news
         for known in digest:
@@ -170,7 +172,7 @@ class Gossip:
     # --- out -------------------------------------------------------------------
 
     def tick(self, silent: tuple[NodeId, ...]) -> None:
-        """Send the heartbeats that are due: to the next random peers, and to all of ``silent``.
+        """Send the heartbeats that are due: to a few random peers, and to all of ``silent``.
 
         ``silent`` are the voters that a leader has not heard from for a while.
         """
@@ -195,7 +197,7 @@ class Gossip:
         return self.beat_to(self._state.peers)
 
     def beat_to(self, peers: tuple[NodeId, ...], heartbeat: Heartbeat = HEARTBEAT) -> RequestId:
-        """Send a heartbeat to each of ``peers`` now; return the first heartbeat's request ID."""
+        """Send a heartbeat to each of ``peers`` now; return the lowest of their request IDs."""
         state, rounds = self._state, self._rounds
         first = state.outbox.next_request
         rounds.append((first, state.now, state.term if state.leads else None))
@@ -206,7 +208,7 @@ class Gossip:
         return first
 
     def sent_at(self, request: RequestId) -> Nanos | None:
-        """Return the earliest time at which the heartbeat ``request`` can have been sent.
+        """Return when the heartbeat with the ID ``request`` was queued; it may have left later.
 
         ``None`` means that we did not send it as the leader of this term, or that it is too old to
         matter.
@@ -235,10 +237,10 @@ class Gossip:
         return tuple(chosen)
 
     def depart(self, source: NodeId | None) -> None:
-        """Update our own record right before messages leave; ``source`` is the node we pull from.
+        """Update our gossip record right before messages leave; ``source`` is our sync source.
 
-        The record reports our whole log as durable. That is correct because the host sends messages
-        only after it has written the ``Persist`` of the same ``Ready``.
+        The record reports our whole log as durable. That will be true when others see it, because
+        the host finishes the pending disk write before it sends these messages.
         """
         state = self._state
         self._beat += 1
@@ -262,8 +264,9 @@ class Gossip:
         """Return a ``Message`` for another node, with ``body``, our term and our gossip.
 
         Call ``depart`` first, to update our own gossip record. The message normally carries that
-        record, and all others that the target may lack. In the mode ``Heartbeats.PLAIN`` it carries
-        only ours, but a heartbeat reply still says which version of the target's record we hold.
+        record, and any other records that the target may lack. In the mode ``Heartbeats.PLAIN`` it
+        carries only our record, but a heartbeat reply still says which version of the target's
+        record we hold.
         """
         state = self._state
         own = self.records[state.id]

@@ -32,6 +32,9 @@ class RoundTrips:
         return None if measured is None else Nanos(measured[0])
 
     def longest(self, peer: NodeId) -> Nanos | None:
-        """Return the smoothed round-trip time plus four deviations; ``None`` without a sample."""
+        """Return the longest round trip to expect from ``peer``, or ``None`` without a sample.
+
+        As in TCP, this is the smoothed round-trip time plus four times its mean deviation.
+        """
         measured = self._measured.get(peer)
         return None if measured is None else Nanos(measured[0] + 4 * measured[1])

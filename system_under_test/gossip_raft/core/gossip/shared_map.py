@@ -16,24 +16,24 @@ from hearsay.system_under_test.gossip_raft.core.types import RequestId
 from hearsay.system_under_test.names import NodeId
 
 Version: TypeAlias = GossipRecord | Digest
-"""A gossip record or its digest. Either says which version of a node's record somebody holds."""
+"""A gossip record or its digest. Either one identifies a version of the record."""
 NOTHING: Final[Mapping[NodeId, Digest]] = {}
 
 
 class SharedMap:
-    """The records that each peer is known to have.
+    """Tracks which gossip records each peer has, so that we need not send them again.
 
     1. A peer is known to have a record once it has sent us that record or its digest, or has
        answered a request of ours that carried the record. Merely sending a record proves nothing.
-    2. Being wrong about a peer costs only bytes or time: the digests that it keeps sending correct
-       the mistake.
+    2. Being wrong about a peer costs only bytes or time: its next digests tell us what it really
+       has.
     """
 
     def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:
         """Keep a reference to ``records``, our map, which the caller goes on changing."""
         self._records = records
         self._has: dict[NodeId, dict[NodeId, Version]] = {}
-        """The records that each peer is known to have."""
+        """The version of each node's gossip record that a peer is known to have, by peer."""
         self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
         self._told: dict[NodeId, dict[NodeId, Digest]] = {}
         """The digests that each peer sent in a heartbeat that we have not yet answered."""
@@ -67,7 +67,7 @@ class SharedMap:
     def news_for(
         self, peer: NodeId, own: GossipRecord, members: Iterable[NodeId]
     ) -> tuple[GossipRecord, ...]:
-        """Return our own record, and those of ``members`` that ``peer`` is not known to have."""
+        """Return our own gossip record, plus each member's record that ``peer`` may lack."""
         has, records = self._has.get(peer, NOTHING), self._records
         news = [own]
         for node in members:
@@ -80,14 +80,14 @@ class SharedMap:
         return tuple(news)
 
     def sent(self, peer: NodeId, request: RequestId, records: tuple[GossipRecord, ...]) -> None:
-        """Remember that ``request`` carries ``records``; ``peer`` has them once it answers."""
+        """Remember that ``request`` carries ``records``: a reply proves that ``peer`` has them."""
         self._sent[peer] = request, records
 
     def answer_to(self, peer: NodeId, digest: tuple[Digest, ...]) -> tuple[Digest, ...]:
-        """Return the items of our ``digest`` to send in the reply to a heartbeat of ``peer``.
+        """Choose the digests (summaries of gossip records) for our reply to a peer's heartbeat.
 
-        These are the items that are newer than the peer's, and always the one about the peer
-        itself.
+        ``digest`` holds all of ours, one per node. We leave out those for which the heartbeat
+        carried an equal or newer one. Our digest of the peer's own record is always included.
         """
         told = self._told.pop(peer, NOTHING)
         news = []

@@ -13,8 +13,8 @@ class Suspicion:
     1. A node is *suspected* after a long time without news of it. We then probe it with a
        heartbeat, and ask a few other nodes to do the same.
     2. It counts as *unreachable* if the probes bring no news either.
-    3. Any news clears both states: a message from the node, a newer record of it, or a higher
-       heartbeat count that others report.
+    3. Any news clears both states: a message from the node, a newer version of its gossip record,
+       or a higher heartbeat count that others report.
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -42,7 +42,7 @@ class Suspicion:
             self.unreachable = tuple(n for n in self.unreachable if n != node)
 
     def forget(self, node: NodeId) -> None:
-        """Stop tracking ``node``, a non-member that the gossip map has dropped."""
+        """Stop tracking ``node``, a non-member whose gossip record we no longer keep."""
         self._news.pop(node, None)
 
     def tick(self) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
@@ -83,7 +83,7 @@ class Suspicion:
     def askers_after(self, node: NodeId) -> tuple[NodeId, ...]:
         """Return and forget the nodes that recently asked us to probe ``node``.
 
-        Call this when a message from ``node`` arrives.
+        Call this when a message from ``node`` arrives, to learn whom to tell that it is alive.
         """
         if not self._asked:
             return ()

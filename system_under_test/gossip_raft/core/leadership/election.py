@@ -154,7 +154,7 @@ class Elections:
         self._ask_all(RequestVote(state.term, state.log.last, pre_vote=False, transfer=transfer))
 
     def _count(self) -> None:
-        """Advance from pre-vote to election, or from election to leading, given a majority."""
+        """Count the votes. A majority turns a pre-vote into an election, or makes us the leader."""
         state = self._state
         votes, voters = state.counted(self._votes), len(state.membership.voters)
         if not state.rules.wins_election(votes, voters):

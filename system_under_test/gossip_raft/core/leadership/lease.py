@@ -43,7 +43,8 @@ class Lease:
         """Give up the lease for the rest of the term.
 
         Call this before a transfer of leadership. Followers vote for the chosen successor even
-        while the lease lasts, and its vote requests may arrive at any later time.
+        while the lease lasts, and the successor's vote requests may be delayed for any length of
+        time.
         """
         self._given_up = True
 

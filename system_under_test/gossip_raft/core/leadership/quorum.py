@@ -77,7 +77,7 @@ class Quorum:
             state.decide_commit(reached.index)
 
     def _begin_term(self) -> None:
-        """Give a new leader one election timeout to gather its majority."""
+        """Give a new leader one election timeout to hear from a majority."""
         state = self._state
         if state.leads and self._leads_term != state.term:
             self._leads_term = state.term

@@ -2,8 +2,9 @@
 
 Every digest is an unsigned 64-bit integer: blake2b with ``digest_size=8``, read big-endian. The
 digest of an entry covers the UTF-8 text of Python's ``repr`` of ``(session, commands)``, so equal
-requests have equal digests at any position. The digests of results are made in the same way.
-The chained digest H[i] also covers the term of entry i and all earlier entries::
+requests have equal digests at any position. The results of executing an entry are hashed in the
+same way. The chained digest H[i] also covers the term of entry i and all earlier entries (+
+concatenates)::
 
     H[0] = 0
     H[i] = blake2b(H[i-1] + term[i] + digest[i])    each as 8 bytes, big-endian

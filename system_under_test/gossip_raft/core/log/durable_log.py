@@ -5,11 +5,12 @@ are damaged. A crash can leave only the last write unfinished, so:
 
 1. A damaged record with no intact record after it is a torn write. It was never reported as
    durable, and is cut off.
-2. A damaged record with an intact one anywhere after it was once durable: ``DamagedLog``.
+2. A damaged record with an intact one anywhere after it was once durable, so ``DamagedLog`` is
+   raised.
 3. If the very last record was durable and got damaged later, that cannot be told from a torn write,
    so it is cut off, too.
 4. Compaction rewrites the log and ends it with a ``Sealed`` record. The new log is synced before it
-   replaces the old one, so damage before that record is ``DamagedLog``.
+   replaces the old one, so damage before that record raises ``DamagedLog``.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class Base:
 
 @dataclass(frozen=True, slots=True)
 class Sealed:
-    """A marker that ends the rewrite of a log: all records before it were written atomically."""
+    """The record that ends a rewritten log. No record before it can be an unfinished write."""
 
 
 Record: TypeAlias = Owner | Base | Sealed | Persist
@@ -146,10 +147,10 @@ class _Replay:
         self._records = 0
 
     def add(self, at: int, record: Record) -> None:
-        """Add ``record``, which is stored at ``at``.
+        """Add ``record``, the next one in the log; ``at`` is its location, for error messages.
 
         Raises:
-            DamagedLog: The record is not allowed there.
+            DamagedLog: The record does not fit those before it; for example, it skips an index.
         """
         problem = self._problem(record)
         if problem is not None:
@@ -185,16 +186,19 @@ class _Replay:
             return (
                 None
                 if self._records == 1
-                else "only the second record may say where a compacted log begins"
+                else "it says where a compacted log begins, but is not the log's second record"
             )
         if isinstance(record, Sealed):
             return None
         base, last = self.base.index, self.base.index + len(self.log)
         if record.truncate_from is not None:
             if not base < record.truncate_from <= last + 1:
-                return (
-                    f"it drops entries from {record.truncate_from} on, but the log ends at {last}"
+                outside = (
+                    f"the log ends at {last}"
+                    if record.truncate_from > last
+                    else "that entry is compacted"
                 )
+                return f"it drops entries from {record.truncate_from} on, but {outside}"
             last = record.truncate_from - 1
         for entry in record.entries:
             if entry.index != last + 1:

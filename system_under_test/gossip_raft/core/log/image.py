@@ -1,4 +1,4 @@
-"""The encoding of a state machine: one canonical JSON text, so equal states have equal images.
+"""Serialize a state machine as an *image*: canonical JSON, so equal states give equal bytes.
 
 ::
 
@@ -34,7 +34,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 
 
 class MalformedImage(ValueError):
-    """The bytes are not the image of a state machine."""
+    """The bytes cannot be decoded as an image (a serialized state machine)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,8 +50,9 @@ class SessionAnswer:
 class Image:
     """The state of a state machine, as a snapshot stores it.
 
-    ``raw`` holds the raw entries that clients can still read; each keeps only its ``Raw`` commands
-    (uninterpreted JSON). ``compacted`` counts the older ``Raw`` commands that were dropped.
+    ``answers`` holds the answer to each client's latest request. ``raw`` holds the entries that
+    clients can still read, reduced to their ``Raw`` commands (uninterpreted JSON). ``compacted``
+    counts the older ``Raw`` commands that were dropped.
     """
 
     values: Mapping[str, Value]
@@ -123,7 +124,7 @@ def _decode_value(value: Any) -> Value:
 def _decode_scalar(scalar: Any) -> int | str | None:
     if scalar is None or (isinstance(scalar, int | str) and not isinstance(scalar, bool)):
         return scalar
-    raise ValueError(f"{scalar!r} is not a value")
+    raise ValueError(f"{scalar!r} is not an integer, a string or null")
 
 
 def _decode_answer(answer: Any) -> SessionAnswer:

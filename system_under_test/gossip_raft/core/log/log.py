@@ -44,12 +44,12 @@ class Log:
         self.base = self.last = base
         self._entries: list[Entry] = []
         self._positions: list[Position] = [base]
-        """The positions of the base and of every entry."""
+        """The position just before the first entry (``base``), then that of every entry."""
         self._runs: list[Position] = [] if base == ORIGIN else [base]
         self._bytes: list[int] = [0]
-        """Prefix sums of the entries' approximate sizes in bytes, starting at the base."""
+        """Prefix sums of the entries' approximate sizes in bytes, beginning with 0."""
         self._operations: list[int] = [0]
-        """Prefix sums of the number of operations per entry, starting at the base."""
+        """Prefix sums of the number of operations per entry, beginning with 0."""
         for entry in entries:
             self.append(entry)
 
@@ -57,7 +57,7 @@ class Log:
     def runs(self) -> tuple[Position, ...]:
         """Return the last position of each term in the log, in ascending order.
 
-        A *run* is a stretch of entries with the same term. The last compacted entry still counts.
+        If the log was compacted, the result begins with the term of the last compacted entry.
         """
         return tuple(self._runs)
 
@@ -98,7 +98,7 @@ class Log:
         return self.bytes_between(index, len(self))
 
     def operations_after(self, index: int) -> int:
-        """Return the number of operations in the entries after ``index``."""
+        """Return the number of commands and transaction steps in the entries after ``index``."""
         return self._operations[-1] - self._operations[index - self.base.index]
 
     def position_at(self, index: int) -> Position:
@@ -126,7 +126,8 @@ class Log:
         """Add ``entry`` at the end.
 
         Raises:
-            InvariantViolation: It does not follow the last entry.
+            InvariantViolation: Its index is not the next one, or its term is below the last
+                entry's.
         """
         last = self.last
         if entry.index != last.index + 1 or entry.term < last.term:
@@ -183,10 +184,10 @@ class Log:
 def common_point(own: tuple[Position, ...], source: tuple[Position, ...]) -> Position:
     """Return the last position that two logs share, or ``ORIGIN`` if there is none.
 
-    Each log is given as its runs: the last position of each of its terms.
+    Each log is given as the last position of each of its terms, in ascending order.
 
-    By log matching, logs that share a term agree on that term's entries up to the shorter of the
-    two runs, and on everything before.
+    If a term ends at index 5 in one log and at index 8 in the other, Raft's log matching guarantees
+    that the logs are equal up to index 5.
     """
     theirs: dict[Term, LogIndex] = {run.term: run.index for run in source}
     for run in reversed(own):
@@ -201,7 +202,7 @@ def _bytes_of(entry: Entry) -> int:
 
 
 def operations_of(commands: tuple[LogCommand, ...]) -> int:
-    """Count the operations in ``commands``: one per command, but one per step of a transaction."""
+    """Count the operations in ``commands``: each step of a transaction, and each other command."""
     return sum(len(command.micro) if type(command) is Txn else 1 for command in commands)
 
 

@@ -22,7 +22,7 @@ class Memberships:
 
     1. The latest membership in the log applies, committed or not (Ongaro 2014, 4.1).
     2. If its entry is truncated, the previous membership applies again.
-    3. A snapshot covers only committed entries, so only its last membership is kept.
+    3. Entries in a snapshot are never truncated, so only the last membership among them is kept.
     """
 
     def __init__(
@@ -41,7 +41,7 @@ class Memberships:
     def since(self) -> LogIndex:
         """Return the log index of the entry or snapshot that set the current membership.
 
-        It is 0 for the membership with which the cluster began.
+        The index is 0 for the membership with which the cluster began.
         """
         return self._history[-1][0]
 
@@ -106,9 +106,9 @@ def without(membership: Membership, removed: NodeId) -> Membership:
 def outsiders(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[NodeId, ...] | None:
     """Return which of ``nodes`` are not members, judging by ``statuses``; ``None`` if undecided.
 
-    Return ``()`` if every status lists all of ``nodes`` as members. Otherwise trust only the leader
-    of the highest term. Its whole log must be committed, including an entry of that term. Until
-    then, a membership change may still be committed or undone.
+    Return ``()`` if every status lists all of ``nodes`` as members. Otherwise ask the leader of the
+    highest term, once its whole log is committed, including an entry of that term. Until then
+    return ``None``, because a membership change may still be committed or undone.
     """
     expected = tuple(nodes)
     if statuses and all(set(expected) <= set(s.membership.members) for s in statuses):
@@ -141,6 +141,7 @@ def obstacle_to_loss(
         if 2 * len(left) <= len(counted):
             others = f"only {', '.join(left)}" if left else "none"
             return (
-                f"skipped: {others} of the other voters would still have all data, not a majority"
+                f"skipped: {others} of the other voters would still have all data, and a majority"
+                " is needed"
             )
     return None

@@ -44,7 +44,7 @@ class RawLog:
     1. Nodes that have applied the same entries keep the same ones.
     2. The newest entry is kept, whatever its size, and older ones while there is room. Entries are
        never split.
-    3. ``compacted`` counts the commands that were dropped.
+    3. ``compacted`` counts the ``Raw`` commands in the entries that were dropped.
     """
 
     def __init__(

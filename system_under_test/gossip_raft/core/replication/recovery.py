@@ -3,11 +3,11 @@
 Such a node has forgotten its votes and the log positions that it reported, but messages that carry
 them may still be under way. It takes no part in decisions until these two conditions hold:
 
-1. Every other member has shown that it knows our new incarnation. So no member still relies on the
-   log positions that we reported earlier. We have also learned their terms, so any election that a
-   forgotten vote of ours could still decide is for a term that we know.
-2. After that, the leader of our term has announced a commit point in that term, and our log on disk
-   reaches it. So we again hold every committed entry that we had acknowledged before.
+1. Every other member has shown that it knows the node's new incarnation. So none still relies on
+   the log positions from before the loss. The node has also learned their terms, so it knows the
+   highest term in which a forgotten vote could still decide an election.
+2. After that, the current leader has announced a commit point in its term, and the node's log on
+   disk reaches it. So the node again holds every committed entry that it had acknowledged.
 
 From then on the node votes only in terms above its current one.
 (After Alagappan et al., FAST 2018.)
@@ -32,9 +32,10 @@ class Recovery:
         self._target: LogIndex | None = None
 
     def hear(self, message: Message) -> None:
-        """Record whether the sender knows the incarnation that we began after losing our disk.
+        """Record whether the sender knows our new incarnation, while we recover from a lost disk.
 
-        Call this after ``Gossip.hear``.
+        A peer that knows it no longer relies on entries that we lost, so recovery waits until all
+        peers do. Call this after ``Gossip.hear``.
         """
         state = self._state
         if not state.recovering:
@@ -51,7 +52,7 @@ class Recovery:
             self._look_for_target(NodeId(message.source))
 
     def proceed(self) -> None:
-        """End the recovery once all peers know that we restarted, and our log has caught up."""
+        """End the recovery from a lost disk, if all peers know of it and our log has caught up."""
         if self._target is not None and self._state.commit >= self._target:
             self._target = None
             if self._all_know_us:  # Others may have joined since the target was set.
@@ -63,7 +64,7 @@ class Recovery:
         return self._know_us.issuperset(self._state.peers)
 
     def _look_for_target(self, peer: NodeId) -> None:
-        """Remember the commit index of ``peer`` as the index that we must reach to recover.
+        """Remember the commit index of ``peer`` as the index to reach after losing our disk.
 
         This happens only if ``peer`` is the current leader and has committed an entry of its own
         term, and all peers know our new incarnation.

@@ -1,4 +1,4 @@
-"""Replication by pulling: both ends of PullEntries, and UpdatePosition (PROTOCOL D2 to D5)."""
+"""Pull and serve log entries, and report log positions to the leader (PROTOCOL D2 to D5)."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class Puller:
         self._gossip = gossip
         self._pull: Pull | None = None
         self._lost: Pull | None = None
-        """The last pull that we retried. A late answer still tells us the response time."""
+        """The last pull that we retried. A late answer to it is still a sample of response time."""
         self._answer_times = RoundTrips()
         self._denied: dict[NodeId, tuple[Nanos, Nanos]] = {}
         self._report = False
@@ -106,11 +106,11 @@ class Puller:
     # --- requests --------------------------------------------------------------
 
     def report(self) -> None:
-        """Note that we must send our sync source new log positions: ours, or those we relay."""
+        """Schedule a report to our sync source of new log positions: ours, or those we relay."""
         self._report = True
 
     def request(self) -> None:
-        """Send the pulls and position reports that are due.
+        """Send our sync source the pulls and the reports of log positions that are due.
 
         Call this right before messages are sent, so that the requests carry the latest state.
         """
@@ -379,7 +379,7 @@ class Puller:
         return is_there and self._state.now >= until
 
     def _overtaken(self, source: NodeId) -> bool:
-        """Return whether to switch from ``source`` to the leader, or to another better source."""
+        """Return whether to switch from ``source`` to a better one, usually the leader."""
         leader, limits_chains = self._state.leader, self._limits_chains
         if leader is None or (leader == source and not limits_chains):
             return False
@@ -413,8 +413,8 @@ class HeldPull:
 
     Attributes:
         term: The puller's term.
-        deadline: The time by which we must answer: at first the end of the wait that the puller
-            allows. It moves earlier when our commit point gets ahead of the puller's.
+        deadline: The time by which we must answer. It starts as the end of the allowed wait, and
+            moves earlier when our commit point gets ahead of the puller's.
         matched: True if both logs had the same end when the pull arrived.
     """
 
@@ -430,7 +430,7 @@ class Source:
 
     1. An answer is built just before it is sent, so it never contains entries that were truncated
        while the pull waited.
-    2. ``wake_at`` is when the next answer is due even if there is no news.
+    2. ``wake_at`` is when the next answer is due even if there are no new entries.
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -438,13 +438,13 @@ class Source:
         self._snapshots = SnapshotSource(state)
         self._held: dict[NodeId, HeldPull] = {}
         self._seen: tuple[Position, LogIndex, Term] | None = None
-        """Our last position, commit index and term when the waiting pulls were last checked."""
+        """Our log end, commit index and term when we last checked the unanswered pulls."""
         self.wake_at = NEVER
         self.is_asked = False
-        """True if pulls or snapshot transfers may be pending; then ``answer()`` must be called."""
+        """True if peers may be waiting for entries or snapshots; then ``answer()`` is needed."""
 
     def on_pull(self, message: Message, asked: PullEntries) -> None:
-        """Hold a pull until there is something new to send, replacing the sender's older one."""
+        """Hold a pull until we have something new to send. It replaces the sender's older pull."""
         wait = min(asked.wait, self._state.config.pull_wait_ns)  # Our own limit holds, too.
         deadline = Nanos(self._state.now + wait)
         matched = asked.last == self._state.log.last

@@ -16,9 +16,9 @@ class SnapshotReceiver:
 
     1. A chunk is accepted only if it begins where the previous one ended. Received chunks are kept,
        so a transfer resumes after a loss, even from another source: snapshots at the same position
-       have the same image.
+       have the same bytes.
     2. A chunk of a different snapshot restarts the transfer.
-    3. A complete image is accepted only if it matches the digest that the source announced.
+    3. A complete snapshot is accepted only if it matches the digest that the source announced.
     """
 
     def __init__(self) -> None:
@@ -36,8 +36,8 @@ class SnapshotReceiver:
     def is_wanted(self, source: NodeId) -> bool:
         """Return whether a pull from ``source`` must ask for a snapshot rather than for entries.
 
-        That holds only for the node last passed to ``want``. Any other node may still have the
-        entries that we lack.
+        That holds only for the node last passed to ``want``, which has compacted away the entries
+        that we lack. Any other node may still have them.
         """
         return self._source == source
 
@@ -47,15 +47,15 @@ class SnapshotReceiver:
         return PullSnapshot(self._first.position, len(self._image), bytes_max)
 
     def meets(self, chunk: SnapshotChunk) -> bool:
-        """Return whether ``chunk`` continues the image received so far."""
+        """Return whether ``chunk`` continues the snapshot bytes received so far."""
         is_same = self._first is None or _is_same(self._first, chunk)
         return is_same and chunk.offset == len(self._image)
 
     def add(self, chunk: SnapshotChunk) -> bool:
         """Add ``chunk`` to the snapshot received so far, and return whether it was accepted.
 
-        If it is empty or has the wrong offset, or the finished image has the wrong size or digest,
-        discard everything received.
+        If the chunk is empty or has the wrong offset, or the finished snapshot has the wrong size
+        or digest, discard everything received.
         """
         first = self._first
         if first is None or not _is_same(first, chunk):

@@ -1,4 +1,4 @@
-"""Choose a sync source when the children (pullers) per node or the depth of chains are limited.
+"""Choose a sync source within limits on chain depth and on the children (pullers) of a node.
 
 The choice rests on the gossip map, which is only a hint (PROTOCOL D3): a wrong choice costs time,
 but any source leaves the log sound. If all nodes choose simultaneously from the same accurate map:
@@ -7,7 +7,7 @@ but any source leaves the log sound. If all nodes choose simultaneously from the
    the source is fewer hops from the leader.
 2. A node keeps its source if it can, so that the topology is stable. It leaves a working source
    only for the leader, or for one that is no deeper and has a much shorter round trip.
-3. A limit is exceeded if a node would otherwise have no source.
+3. A node may exceed a limit only if it would otherwise have no source.
 """
 
 from __future__ import annotations
@@ -62,7 +62,8 @@ class Chains:
         """Return the number of hops from ``node`` to the leader, or ``None`` for a bad chain.
 
         A chain is bad if it does not reach the leader, or is longer than ``depth_max``. It is also
-        bad if a node in it is not among the first ``children_max`` nodes that pull from its source.
+        bad if it includes a surplus puller: of the nodes that pull from one source, only the first
+        ``children_max`` in member order are allowed.
         """
         depth = 0
         while node != self.leader:
@@ -78,7 +79,7 @@ class Chains:
         return depth if self.rules.may_chain_at(depth, self.depth_max) else None
 
     def passes(self, node: NodeId, by: NodeId) -> bool:
-        """Return whether ``node`` pulls from ``by``, directly or through others."""
+        """Return whether the chain of sync sources that starts at ``node`` includes ``by``."""
         at: NodeId | None = node
         for _ in self.members:
             at = None if at is None else self.sources.get(at)
@@ -96,7 +97,8 @@ def choose_within_limits(
 ) -> NodeId:
     """Choose a source among ``usable`` for the node ``own``, whose log ends at ``last``.
 
-    ``usable`` must include the leader. In order of preference, the result is:
+    ``usable`` must include the leader. ``chains`` limits the hops from the leader, and the children
+    (pullers) per node. In order of preference, the result is:
 
     1. The leader, if it has room for another child.
     2. The current source, unless it breaks a limit or an equally good source has a much shorter

@@ -28,7 +28,7 @@ def after_waiting(message: Message, waited: int) -> Message:
 
 
 def bytes_held(message: Message) -> int:
-    """Estimate how much memory the commands in ``message`` take while it waits."""
+    """Estimate how much memory the commands in ``message`` take while it is queued."""
     return bytes_of_commands(message.body.commands) if isinstance(message.body, PutEntries) else 0
 
 
@@ -85,7 +85,7 @@ class Admission:
         return None
 
     def refuses_read(self, waiting: int) -> Unavailable | None:
-        """Return a refusal if too many reads are pending (``waiting`` of them), else ``None``."""
+        """Return a refusal if the number of ``waiting`` reads is too high, else ``None``."""
         if self._state.rules.has_room(waiting, self._state.config.reads_waiting_max):
             return None
         return _overloaded(f"{waiting} reads are waiting")

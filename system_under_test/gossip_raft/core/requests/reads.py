@@ -30,11 +30,12 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 @dataclass(slots=True)
 class WaitingRead:
-    """A read that waits for its answer.
+    """A read that waits at the leader until it can be answered safely.
 
-    1. ``after`` is the first request ID that the leader used once the read had arrived. Heartbeats
-       with lower IDs are older than the read, so they cannot confirm it.
-    2. ``index`` is the commit index to wait for, once the leader knows one.
+    A majority must first confirm the leadership, by answering heartbeats sent after the read
+    arrived. Heartbeats have increasing request IDs, and ``after`` is the lowest ID that counts.
+
+    ``index`` is the commit index to wait for, once the leader knows one.
     """
 
     source: str
@@ -108,14 +109,14 @@ class Reads:
         self._confirmed[peer] = max(self._confirmed.get(peer, RequestId(0)), message.request)
 
     def tick(self) -> None:
-        """Refuse expired reads. If any reads remain, send new heartbeats to confirm them."""
+        """Refuse expired reads. If any remain, send new heartbeats to confirm our leadership."""
         if self.waiting:
             self._give_up_late()
         if self.waiting:
             self._round = self._gossip.broadcast()
 
     def proceed(self) -> None:
-        """Answer the reads that are ready, and send heartbeats to confirm the others if needed."""
+        """Answer the reads that are ready, and send heartbeats if the remaining reads need them."""
         if not self.waiting or not self._state.leads:
             return
         self._note_index()
@@ -172,7 +173,7 @@ class Reads:
         return self.waiting[-1].after > self._round and self._is_confirmed(self._round)
 
     def _note_index(self) -> None:
-        """Give each read that lacks one the commit index that it must wait for.
+        """Set the commit index to wait for, in each pending read that has none yet.
 
         Do nothing until the leader has committed an entry of its own term.
         """

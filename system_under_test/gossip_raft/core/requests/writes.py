@@ -36,7 +36,10 @@ from hearsay.system_under_test.names import Nanos
 
 @dataclass(frozen=True, slots=True)
 class Waiter:
-    """A client that waits for the fate of its request."""
+    """A client that waits for the outcome of its write.
+
+    ``acknowledge_to``, if set, is the address to which the client wants the outcome sent.
+    """
 
     source: str
     request: RequestId
@@ -140,7 +143,7 @@ class Writes:
         return state.rules.has_room(self._waiting, state.config.writes_waiting_max)
 
     def _refuse(self, message: Message, put: PutEntries, refusal: Unavailable) -> None:
-        """Send the refusal to the sender, or to ``acknowledge_to`` if a peer forwarded ``put``."""
+        """Send the refusal to the sender, or straight to the client if ``put`` was forwarded."""
         outbox = self._state.outbox
         if put.acknowledge_to is not None and message.source in self._state.peers:
             outbox.ask(put.acknowledge_to, AckEntries(put.session, refusal))
@@ -150,8 +153,9 @@ class Writes:
     def _refer(self, message: Message, put: PutEntries) -> None:
         """Handle a write that we cannot append, as we do not lead.
 
-        If it has ``acknowledge_to`` and comes from a client, forward it to the leader. Otherwise,
-        or if no leader is known, answer ``NotLeader``.
+        A client can give an address (``acknowledge_to``) at which the leader can answer it
+        directly. Only then do we forward the write, and never a second time. Otherwise, or if no
+        leader is known, we answer ``NotLeader``.
         """
         outbox, rules, address = self._state.outbox, self._state.rules, put.acknowledge_to
         leader = rules.leader_hint(self._state.leader)
@@ -168,7 +172,7 @@ class Writes:
             outbox.answer(message.source, message.request, NotLeader(leader))
 
     def _begin_term(self) -> None:
-        """Rebuild ``_pending`` from the unapplied entries, once per term of our leadership."""
+        """Find each client's latest unapplied request in the log, once per term that we lead."""
         state = self._state
         if self._leads_term == state.term:
             return
@@ -210,5 +214,6 @@ def _stale(session: Session, newest: int) -> Lost:
     # Not ``Unavailable``, which would claim that it never took effect. It may have, before the
     # client went on, and only the answer to the newest request is kept.
     return Lost(
-        f"request {session.sequence} is outdated: {session.client} has already sent {newest}"
+        f"request {session.sequence} is outdated: {session.client} has already sent request"
+        f" {newest}"
     )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 
 class Files:
-    """File operations. Each method is one system call and raises what that raises (``OSError``)."""
+    """File operations. Each method makes one system call, and raises ``OSError`` if it fails."""
 
     def open(self, path: Path, flags: int) -> int:
         return os.open(path, flags | os.O_CLOEXEC, 0o644)

@@ -51,7 +51,7 @@ def encode_snapshot(owner: Owner, snapshot: Snapshot) -> bytes:
 
 
 def name_of(snapshot: Snapshot, data: bytes) -> SnapshotName:
-    """Return the log's reference to ``snapshot``: its index, and the checksum of file ``data``."""
+    """Return the log's reference to ``snapshot``: its index, and the checksum of its file."""
     return SnapshotName(snapshot.position.index, zlib.crc32(data))
 
 

@@ -53,7 +53,7 @@ from hearsay.system_under_test.names import Nanos
 
 QUICK_SYNC_MAX: Final = Nanos(1_000_000)
 CROWDED_MAX: Final = Nanos(1_000_000)
-"""The thresholds that decide whether a write runs in the event loop or in a thread.
+"""One of two thresholds that decide whether a write runs in the event loop or in a thread.
 
 A small write runs in the event loop if the last sync took less than ``QUICK_SYNC_MAX``, because
 handing it to a thread would take longer. But if the last write ended less than ``CROWDED_MAX`` ago,
@@ -115,12 +115,13 @@ class FileStorage:
        snapshot and a new log, and renames each into place once it is on disk.
     2. The callback ``durable`` is called on the event loop once the write is on disk, possibly
        before ``persist`` returns.
-    3. After a failed write or sync (except as in 4) nothing is written any more, and ``on_error``
-       is called once, on the event loop. Nobody can know what a failed sync left on disk, and a
-       second sync may wrongly report success (Rebello et al., ATC 2020).
-    4. A write that fails because the disk is full is undone and retried, as none of it was
-       synced. ``on_full`` is called on the event loop when the disk becomes full and when it has
-       room again. Meanwhile, writes use the space freed by deleting a reserve file, the *ballast*.
+    3. After a failed write or sync (unless the disk is just full) nothing is written any more, and
+       ``on_error`` is called once, on the event loop. Nobody can know what a failed sync left on
+       disk, and a second sync may wrongly report success (Rebello et al., ATC 2020).
+    4. A write that fails because the disk is full is undone and retried, as none of it was synced.
+       ``on_full`` is called on the event loop when the disk becomes full and when it has room
+       again. While it is full, writes use the space freed by deleting a reserve file, the
+       *ballast*.
     5. If ``rebuild_as`` is given, a directory that is empty or damaged is set up for recovery from
        a lost disk (PROTOCOL rule 12). The damaged log is kept beside the new one. A sound directory
        is used as it is.
@@ -190,7 +191,7 @@ class FileStorage:
         return self._state
 
     def persist(self, persist: Persist, durable: Callable[[], None]) -> None:
-        assert not self._writing, "the host persists one thing at a time"
+        assert not self._writing, "persist() was called while another write is under way"
         if self._broken:
             return
         self._writing = True
@@ -210,7 +211,7 @@ class FileStorage:
         return is_small and self._sync_ns < QUICK_SYNC_MAX and not crowded
 
     def give_up_ballast(self) -> bool:
-        """Delete the ballast file to free its disk space; return whether it was deleted.
+        """Delete the ballast, a file that only reserves disk space; return whether we did.
 
         Other writers, such as the trace recorder, call this when they find the disk full.
         """
@@ -384,7 +385,7 @@ class FileStorage:
                 raise _translated(error) from error
 
     def _take_ballast(self) -> bool:
-        """Create the ballast, a file that reserves space; return false if the disk is too full."""
+        """Reserve emergency space in a file, the ballast; return false if the disk is full."""
         try:
             file = self._files.open(self._directory.ballast, os.O_RDWR | os.O_CREAT)
         except OSError as error:

@@ -97,8 +97,8 @@ def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
     """Yield (offset, record) for each valid record, up to the first damaged one.
 
     At a damaged record, yield (offset, ``None``). If a valid record follows anywhere, also yield
-    its offset with a dummy ``Sealed`` record, so that the caller can tell corruption from an
-    unfinished last write.
+    its offset with a placeholder record, so that the caller can tell corruption from an unfinished
+    last write.
     """
     offset = 0
     while offset < len(data):

@@ -55,7 +55,7 @@ class LetLive(Struct, frozen=True, tag_field="do", tag="let-live"):
 
 
 class Look(Struct, frozen=True, tag_field="do", tag="look"):
-    """A command that only fetches the node's clock offset and fault counter (see ``Done``)."""
+    """A command that changes nothing: it only makes the node send its usual answer, ``Done``."""
 
 
 Command: TypeAlias = Impose | Lift | HealClock | LosePower | CrashAt | LetLive | Look
@@ -67,7 +67,7 @@ class NumberedCommand(Struct, frozen=True):
 
 
 class Done(Struct, frozen=True):
-    """A node's answer to a command; ``done`` is the number of that command.
+    """A node's answer to a command; ``done`` is that command's sequence number.
 
     Attributes:
         clock_off_ns: The offset of the node's clock from the true time; positive means ahead.

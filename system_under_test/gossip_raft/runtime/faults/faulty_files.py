@@ -20,10 +20,9 @@ _WRITING: Final = os.O_WRONLY | os.O_RDWR
 class FaultyFiles(Files):
     """File operations that are subject to the conditions imposed on the disk.
 
-    1. While the disk is full, only the space that is freed meanwhile can be used.
+    1. While the disk is full, writes can use only space that has been freed since it filled up.
     2. When the power is lost, each open file loses what was written after the start of its last
-       sync, and the process ends. Directory entries are not lost, because file systems keep them in
-       order.
+       sync, and the process ends. Changes to directories, such as renames, are never lost.
     3. A condition that is imposed or lifted affects every operation that begins afterwards.
 
     It is thread-safe, because ``FileStorage`` calls it from two threads.
@@ -36,7 +35,7 @@ class FaultyFiles(Files):
         self.hindered = 0
         """The number of operations that a condition has slowed or failed."""
         self._room = 0
-        """The bytes that were freed since the disk became full, and that writes may still use."""
+        """The number of bytes freed since the disk became full that writes may still use."""
         self._synced: dict[int, int] = {}
         """The number of synced bytes of each open file, by file descriptor."""
 
@@ -48,14 +47,17 @@ class FaultyFiles(Files):
             self._conditions.append(condition)
 
     def lift(self, condition: DiskCondition) -> None:
-        """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
+        """Undo one ``impose`` of ``condition``. Do nothing if that condition is not active."""
         with self._lock:
             if condition in self._conditions:
                 self._conditions.remove(condition)
                 self._fails_next_sync &= self._holds(FailingSync)
 
     def lose_power(self, *, torn: bool) -> None:
-        """Drop each file's unsynced bytes (if ``torn``, their second half); kill this process."""
+        """Simulate a power loss: cut off each open file's unsynced bytes, and kill this process.
+
+        If ``torn`` is true, the first half of those bytes survives.
+        """
         with self._lock:  # Never released, so that nothing more is written.
             for file, synced in self._synced.items():
                 size = os.fstat(file).st_size
@@ -147,6 +149,6 @@ class FaultyFiles(Files):
             yield
 
     def _hinder(self, number: int) -> OSError:
-        """Count an operation that fails, and return the error for it."""
+        """Count a failed operation, and return an ``OSError`` whose errno is ``number``."""
         self.hindered += 1
         return OSError(number, os.strerror(number))

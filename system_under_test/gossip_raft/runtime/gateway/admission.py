@@ -27,9 +27,9 @@ class RequestLimiter:
        its body, the new one is answered with ``refusal(why)`` at once, and ``app`` never sees it.
     2. All bodies together hold at most ``bytes_max`` bytes; reading beyond that raises
        ``Overloaded``. A body may exceed the limit if no other body is being held.
-    3. A body must be complete after ``body_s`` seconds. After that, or when another request takes
+    3. A body must be complete within ``body_s`` seconds. After that, or when another request takes
        its place, reading it raises ``BodyTooSlow``.
-    4. A request is under way until its answer is sent, even if its client has gone.
+    4. A request is in progress until its answer is sent, even if its client has gone.
     """
 
     def __init__(

@@ -16,7 +16,7 @@ Start it with ``python -m hearsay.system_under_test.gossip_raft.runtime.gateway.
 6. A request beyond the limit of requests under way is answered with 503 immediately; a body that
    does not come in time with 408; too many objects or bytes in one request with 413.
 7. The gateway learns within seconds of nodes that are added to the cluster.
-8. Requests made by web pages of other sites get 403; requests that name another host, 421.
+8. Requests made by web pages of other sites get 403. A wrong ``Host`` header gets 421.
 """
 
 from __future__ import annotations
@@ -166,7 +166,7 @@ class GatewayService:
         self._sessions = 0
         self._requests = 0
         self._operations = 0
-        """Number of operations in the writes under way. Too many at once would stall a node."""
+        """The total size of the writes under way, in operations. Too many would stall a node."""
         self._idle: list[SessionRunner] = []
         self._busy: dict[ClientId, SessionRunner] = {}
         self._server: Server | None = None
@@ -175,7 +175,7 @@ class GatewayService:
         """The address at which nodes send us the outcomes of writes; set by ``start``."""
 
     async def start(self) -> None:
-        """Serve AckEntriesRPC on a free port, and begin to follow the cluster's membership.
+        """Listen for results of forwarded writes (AckEntriesRPC), and track the membership.
 
         Raises:
             PortInUse: There is no free port.
@@ -237,7 +237,7 @@ class GatewayService:
         return statuses
 
     async def log(self) -> RawObjects | None:
-        """Return the objects stored by ``/put_all``, from any node; ``None`` if none answers."""
+        """Return the ``/put_all`` objects from the first node that answers, or else ``None``."""
         for node in self._connections.nodes:
             raw = await self._log_of(node)
             if raw is not None:

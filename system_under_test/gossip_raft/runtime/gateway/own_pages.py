@@ -39,7 +39,8 @@ def objection_to(scope: Scope, hosts: frozenset[str] = HOSTS) -> tuple[int, str]
     1. ``Host`` must be one of ``hosts``. Another name that resolves to 127.0.0.1 does not
        count (DNS rebinding).
     2. ``Origin``, if present, must name the same host and port as ``Host``.
-    3. A cross-site request (``Sec-Fetch-Site``) is allowed only if it follows a link.
+    3. A cross-site request (``Sec-Fetch-Site``) is allowed only if it is a navigation, such as a
+       click on a link.
     """
     headers = Headers(scope=scope)
     host = headers.get("host", "").lower()

@@ -14,8 +14,8 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 class JsonLines(logging.Formatter):
     """Formats a log record as ``{"level": ..., "logger": ..., "message": ..., ...}``.
 
-    ``time`` is wall-clock time, and ``at`` is monotonic time in nanoseconds, as in traces. Callers
-    add more fields like this: ``log.info("started", extra={"fields": {"port": 7001}})``.
+    Each line also has ``time`` (wall-clock time) and ``at`` (monotonic nanoseconds, as in traces).
+    Callers add more fields like this: ``log.info("started", extra={"fields": {"port": 7001}})``.
     """
 
     def format(self, record: logging.LogRecord) -> str:

@@ -167,7 +167,7 @@ class MeteredStorage:
 
 
 class MeteredRecorder:
-    """Implements ``ports.Recorder`` and counts the events."""
+    """Passes trace events on to another ``Recorder``, and counts them in the node's metrics."""
 
     def __init__(self, recorder: Recorder, metrics: NodeMetrics) -> None:
         self._recorder = recorder

@@ -21,7 +21,7 @@ _PATIENCE_S: Final = 5.0
 
 
 class MetricsPage:
-    """Serves ``page()`` at ``/metrics``, one request for each connection."""
+    """Serves ``page()`` at ``/metrics``, and closes each connection after one request."""
 
     def __init__(self, page: Callable[[], bytes]) -> None:
         self._page = page

@@ -21,7 +21,7 @@ from hearsay.system_under_test.names import NodeId
 
 
 class Observation:
-    """Wraps a node's network, storage and recorder to measure them, and serves the metrics."""
+    """Measures a node by wrapping its network, storage and trace recorder; serves the metrics."""
 
     def __init__(
         self,
@@ -31,8 +31,8 @@ class Observation:
     ) -> None:
         """Prepare the metrics without serving them.
 
-        Both callbacks report the current state: ``peers`` returns the other members, and ``status``
-        returns the node's status, or ``None`` once the node has ended.
+        ``peers`` returns the other current members, and ``status`` returns the node's status, or
+        ``None`` once the node has ended.
         """
         self.metrics: Final = NodeMetrics(peers, clock)
         self.address: str | None = None
@@ -49,7 +49,7 @@ class Observation:
         return MeteredRecorder(recorder, self.metrics)
 
     async def start(self, address: str, security: Security | None) -> None:
-        """Serve on ``address``; if ``security`` is given, require a certificate of the cluster.
+        """Serve the metrics on ``address``; ``security`` makes it require a cluster certificate.
 
         Raises:
             PortInUse: The address cannot be listened on.

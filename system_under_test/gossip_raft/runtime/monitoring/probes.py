@@ -1,6 +1,6 @@
 """Serve gRPC health and reflection beside a node's own service, for tools that probe it.
 
-The libraries for both services are imported at the first request, which most nodes never get.
+The libraries for both services are imported only when first needed, as most nodes are never probed.
 Importing them earlier would take a fifth of a node's startup time.
 """
 

@@ -97,7 +97,7 @@ def _authority(
             key_file(directory, AUTHORITY).read_bytes(), password=None
         )
         if not isinstance(loaded, ec.EllipticCurvePrivateKey):
-            raise ValueError("the authority's key is not an EC key")
+            raise ValueError("the certificate authority's key is not an elliptic-curve key")
         text = certificate_file(directory, AUTHORITY).read_bytes()
         return x509.load_pem_x509_certificate(text), loaded
     key = ec.generate_private_key(ec.SECP256R1())

@@ -128,7 +128,7 @@ class Connections:
         except CodecError as error:
             raise NoAnswer(f"{message.target}: {error}") from error
         if answer.request != message.request or answer.source != message.target:
-            raise NoAnswer(f"{message.target}: the answer does not fit the request")
+            raise NoAnswer(f"{message.target}: the reply has the wrong request ID or sender")
         return answer
 
     async def close(self) -> None:

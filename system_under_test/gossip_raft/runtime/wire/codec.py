@@ -122,7 +122,7 @@ _CONSISTENCY_FROM_WIRE: Final[dict[int, Consistency]] = {
 }
 
 _RECORDS_MAX: Final = 256
-"""The size limit of the gossip cache: it has one record per node name, and names can be made up."""
+"""The most gossip records to cache, one per node name; a faulty peer could send endless names."""
 
 
 class GossipRecords:
@@ -213,7 +213,7 @@ class Codec:
         )
 
     def acknowledgement(self, ack: Message) -> wire.AckEntriesReply:
-        """Return the gateway's protobuf reply to ``ack``. No ``Message`` type exists for it."""
+        """Build the empty reply with which the gateway confirms receipt of an ``AckEntries``."""
         return wire.AckEntriesReply(
             envelope=wire.Envelope(
                 cluster=self.cluster,

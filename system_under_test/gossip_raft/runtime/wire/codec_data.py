@@ -74,7 +74,7 @@ def require_few(message: Wire) -> None:
 
 
 def unset(holder: Wire) -> CodecError:
-    return CodecError(f"{holder.DESCRIPTOR.name}: no alternative is set")
+    return CodecError(f"{holder.DESCRIPTOR.name}: no field of its oneof is set")
 
 
 # --- encoding --------------------------------------------------------------------

@@ -30,7 +30,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.calls import Call, Respo
 FRAME_BYTES_MAX: Final = 256 * 1024
 """The size limit of a batch of requests or replies; a batch of only one may exceed it."""
 UNREAD_MAX: Final = 1_000
-"""The server stops reading a client's questions while more answers than this wait to be sent."""
+"""The server stops reading a client's requests while more replies than this wait to be sent."""
 _OVERHEAD: Final = 64
 """The most bytes that the envelope of a request or reply takes, apart from error details."""
 _CODES: Final[dict[int, grpc.StatusCode]] = {code.value[0]: code for code in grpc.StatusCode}
@@ -203,12 +203,12 @@ class Answerer:
         self._is_over = False
 
     async def serve(self) -> None:
-        """Answer questions until the client closes the stream or ``stop`` is called.
+        """Answer requests until the client closes the stream or ``stop`` is called.
 
-        The questions received by then are still answered.
+        The requests received by then are still answered.
 
         Raises:
-            CodecError: The asker violates the protocol.
+            CodecError: The client violates the protocol.
         """
         reading = self._loop.create_task(self._read())
         try:

@@ -50,7 +50,7 @@ IN_FLIGHT_MAX: Final = 64
 STOP_GRACE_S: Final = 0.2
 """The seconds that a stopping server waits for its final errors to reach the waiting callers."""
 NO_ANSWER: Final = "no answer will come"
-"""The error text for an unanswered incoming RPC when this node stops, or the caller resends it."""
+"""The error with which a pending RPC ends if this node stops or the caller sends the RPC again."""
 TERM_MAX: Final = 2**62
 """Messages with a higher term than this are refused.
 
@@ -61,10 +61,7 @@ log = logging.getLogger(__name__)
 
 
 class GrpcNetwork:
-    """Sends and receives the messages of one node.
-
-    ``peers`` are the addresses under which it reaches the other nodes.
-    """
+    """Sends and receives the messages of one node; ``peers`` has the other nodes' addresses."""
 
     def __init__(
         self,
@@ -207,7 +204,7 @@ class GrpcNetwork:
         try:
             reply = self._codec.decode(answer)
         except CodecError as error:
-            log.warning("refused an answer: %s", error)
+            log.warning("ignored a malformed reply: %s", error)
             return
         if reply.source == message.target and reply.request == message.request:
             self._receive(reply)
@@ -215,7 +212,7 @@ class GrpcNetwork:
     def _objection(self, identity: str, message: Message) -> str | None:
         if identity == CLIENTS and not isinstance(message.body, ClientRequest):
             # A client could otherwise pose as a new node whose name we do not know yet.
-            return "the certificate of clients does not allow messages between nodes"
+            return "a client certificate does not allow messages between nodes"
         members = {self._node, *self._addresses}
         if self._is_node(message.source):
             members.add(NodeId(message.source))
@@ -287,4 +284,4 @@ def _drop(_message: Message) -> None:
 
 
 def _nowhere(_node: NodeId) -> None:
-    """Find no address for any node; ``find_with`` replaces this with a real address look-up."""
+    """Stand in for the look-up of a node's address, until ``find_with`` installs a real one."""

@@ -37,7 +37,7 @@ ASKED_BYTES_MAX: Final = 64 * 1024
 ASKED_OVER_A_STREAM: Final = frozenset(
     {"HeartbeatRPC", "PullEntriesRPC", "UpdatePositionRPC", "PutEntriesRPC", "ReadRPC"}
 )
-"""The methods that are called over the shared stream, because they are frequent and small."""
+"""The methods whose calls are frequent and small, and so share one ``ExchangeRPC`` stream."""
 _SIZES: Final = (
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
@@ -67,7 +67,7 @@ log = logging.getLogger(__name__)
 Observe: TypeAlias = Callable[[str, str], None]
 """Called for every call that ended, with its method and the name of its status code."""
 Serve: TypeAlias = Callable[[Any, Call], None]
-"""A callback that gets a parsed request and its ``Call``, and must make sure it is answered."""
+"""A request handler: it gets the parsed request, and a ``Call`` that it must eventually answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +198,7 @@ class Service:
             answerer.stop()
 
     def begin(self, name: str, data: bytes, said_by: str, respond: Respond) -> Call:
-        """Parse a request for the method ``name``, start to serve it, and return its call.
+        """Parse a request for the method ``name`` and start serving it; return the new ``Call``.
 
         Parsing is done here because gRPC itself would log a traceback for a bad message.
         """

@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import Configur
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 
 CLIENTS: Final = "_clients"
-"""The name in the certificate of all clients and the gateway. No node may have such a name."""
+"""The name in the one certificate that clients and the gateway share; no node may have it."""
 AUTHORITY: Final = "ca"
 
 
@@ -69,7 +69,8 @@ def security_of(configuration: Configuration, identity: str) -> Security | None:
         return load_security(configuration.tls, identity)
     except OSError as error:
         # ssl's errors are OSErrors without strerror; their text has the reason.
-        problem = f"certificates of {identity} in {configuration.tls}: {error.strerror or error}"
+        reason = error.strerror or error
+        problem = f"cannot load the certificates of {identity} from {configuration.tls}: {reason}"
         raise ConfigurationError(configuration.file, "tls.directory", problem) from error
 
 
@@ -104,9 +105,9 @@ def speaker(context: grpc.aio.ServicerContext[Any, Any]) -> str:
 
 
 def objection(identity: str, source: str, members: Collection[str]) -> str | None:
-    """Return why a certificate for ``identity`` may not send as ``source`` (law 2 above).
+    """Return why the holder of ``identity``'s certificate may not send under the name ``source``.
 
-    Return ``None`` if it may.
+    Return ``None`` if it may. A node may use only its own name, a client any name but a member's.
     """
     may_speak = source not in members if identity == CLIENTS else source == identity
     return None if may_speak else forged(identity, source)

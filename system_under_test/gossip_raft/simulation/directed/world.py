@@ -19,7 +19,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     read NODE KEYS... [local | lease] [within MS]     ``within``: the client's deadline
     deliver [A->B | B] [TYPE]     deliver what is in flight on that link, or to that node
     drop [A->B | B] [TYPE]        lose it
-    repeat A->B [TYPE]            deliver it, and leave it in flight, too
+    repeat A->B [TYPE]            deliver it, but keep a copy in flight
     cut A B / cut A->B            let nothing pass from now on; ``heal`` ends all cuts
     isolate NODE                  cut all its links
     stabilize [NODES]             deliver everything (among NODES) until nothing is in flight
@@ -34,7 +34,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     limit BYTES                   limit the entries in one message; a larger one cannot be sent
     image NODE                    show its newest snapshot
     log / status / members / suspects / gossip NODE / flight       show that state
-    claim WORDS                   complain unless it is so; see ``claims``
+    claim WORDS                   assert something about the cluster; see ``claims``
     anew                          discard the cluster, to begin another scenario
     quietly COMMAND               show only the status after it
     times N COMMAND; COMMAND ...  run all of them N times; show only the status at the end
@@ -102,14 +102,14 @@ class Heard:
 class DirectedWorld:
     """A cluster in which no time passes and no message moves unless a command says so.
 
-    The constructor's ``rules`` is the factory of the ``Rules`` object for nodes without a planted
-    bug. ``obeys_rules=False`` ignores the transcript's commands that plant bugs (``rules NODE
-    MUTANT``), so that correct nodes run the same schedule.
+    The argument ``rules`` makes the ``Rules`` object of each node without a planted bug. If
+    ``obeys_rules`` is false, commands that plant bugs are ignored, so that correct nodes run the
+    same schedule.
 
     Attributes:
         asked, answered: The requests of clients and the replies to them, in order, since the last
             ``anew`` command.
-        complaints: The claims that did not hold.
+        complaints: The assertions (``claim`` commands) that did not hold.
     """
 
     def __init__(self, rules: Callable[[], Rules] = Rules, *, obeys_rules: bool = True) -> None:
@@ -168,7 +168,7 @@ class DirectedWorld:
         return Nanos(self._moments)
 
     def sent(self, message: Message) -> None:
-        """Put a node's outgoing message in flight, or record it if it is for a client."""
+        """Put a node's message in flight, or add it to ``answered`` if it is for a client."""
         if message.target not in self.actors:
             self.answered.append(Heard(self.moment(), message))
         elif self._is_too_large(message):

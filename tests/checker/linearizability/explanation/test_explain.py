@@ -67,8 +67,8 @@ def test_a_planted_lost_write_is_found_and_explained() -> None:
     assert anomaly.evidence == (0, 2, 3)
     assert anomaly.explanation == (
         "key x: process 1 read 1 at event 8, although process 2's write of 2 had finished at "
-        "event 6, before the read began, and nothing wrote 1 again, as if the write of 2 had "
-        "been lost: nobody ever saw it"
+        "event 6, before the read began, and nothing wrote 1 again; nobody ever saw 2, so "
+        "that write may have been lost"
     )
 
 
@@ -76,7 +76,7 @@ def test_a_first_write_that_is_lost_leaves_the_initial_value() -> None:
     anomaly = the_anomaly("0: write x 9 [3, 4]\n1: read x -> nil [7, 8]")
     assert anomaly.evidence == (0, 1)
     assert "nothing ever wrote nil" in anomaly.explanation
-    assert "write of 9 had been lost" in anomaly.explanation
+    assert "nobody ever saw 9, so that write may have been lost" in anomaly.explanation
 
 
 def test_a_value_that_nobody_wrote_is_a_phantom() -> None:
@@ -129,7 +129,7 @@ def test_two_compare_and_sets_cannot_both_take_the_same_value() -> None:
     assert anomaly.evidence == (0, 1, 2)
     assert "process 0's change from 2 to 5" in anomaly.explanation
     assert "process 1's change from 2 to 6" in anomaly.explanation
-    assert "both succeeded, although the register took the value 2 only once" in anomaly.explanation
+    assert "both succeeded, although 2 appeared in the register only once" in anomaly.explanation
 
 
 def test_a_read_that_goes_backwards_names_the_read_before_it() -> None:
@@ -257,11 +257,11 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
     ).details
     assert details == (
         "first impossible answer: process 1: read x -> 7  [events 5, 6]; "
-        "the 2 earlier answers can be explained",
-        "one order that explains the earlier answers is: 0: write x 1: ok | "
+        "the 2 answers before it can be explained",
+        "one valid order of the earlier operations is: 0: write x 1: ok | "
         "2: write x 3: assumed | "
         "3: read x -> 3",
-        "possible state 3 does not fit: the register held 3, the read answered 7",
+        "possible state 3 does not fit the answer: the register held 3, the read answered 7",
     )
 
 
@@ -270,8 +270,8 @@ def test_the_prefix_is_found_among_crashed_operations() -> None:
     verdict = check(object_history(case, seed=1), CasRegister())
     assert isinstance(verdict, Invalid)
     found, order, *ends = verdict.anomalies[0].details
-    assert found.endswith("the 933 earlier answers can be explained")
-    assert order.startswith("one order that explains the earlier answers ends with: ")
+    assert found.endswith("the 933 answers before it can be explained")
+    assert order.startswith("one valid order of the earlier operations ends with: ")
     assert all(end.startswith("possible state ") for end in ends)
 
 
@@ -378,9 +378,9 @@ def test_a_value_that_came_back_is_ruled_out_source_by_source() -> None:
     )
     assert anomaly.explanation == (
         "key x: process 4 read 2 at event 62, although process 7's read of 4 had finished at "
-        "event 60, before the read began, and nothing can have brought 2 back: process 1's "
+        "event 60, before the read began, and no write can have restored 2: process 1's "
         "write of 2 had finished by event 55; process 3's write of 2 (its outcome unknown) must "
-        "have taken effect earlier, or nothing explains why process 4 read 2 at event 53"
+        "have taken effect earlier, to explain why process 4 read 2 at event 53"
     )
 
 
@@ -396,7 +396,7 @@ def test_a_change_that_cannot_have_found_its_value_brings_nothing_back() -> None
     )
     assert anomaly.explanation == (
         "key x: process 8 read 3 at event 66, although process 1's write of 1 had finished at "
-        "event 27, before the read began, and nothing can have brought 3 back: process 5's "
+        "event 27, before the read began, and no write can have restored 3: process 5's "
         "change from 2 to 3 (its outcome unknown) needed the value 2, which was overwritten by then"
     )
 
@@ -519,7 +519,7 @@ def test_where_no_sentence_fits_it_says_who_can_have_written_what_was_seen() -> 
     anomaly = verdict.anomalies[0]
     assert len(anomaly.evidence) < 60
     assert re.search(
-        r"no order of the \d+ operations shown, whatever the state before, explains that process "
+        r"no order of the \d+ operations shown, from any starting state, explains that process "
         r"950 read 4 between \S+ s and \S+ s: the register held 2, .*; 4 can only have come from "
         r"process 956's change from 3 to 4, but no order that explains the other answers leaves "
         r"that value in place for this operation",

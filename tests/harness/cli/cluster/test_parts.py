@@ -1,4 +1,4 @@
-"""``hearsay cluster node`` and ``gateway``, each in a terminal of its own."""
+"""Tests that start ``hearsay cluster node`` and ``gateway`` separately, as in two terminals."""
 
 from __future__ import annotations
 

@@ -148,7 +148,7 @@ def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> 
 
 
 def sound(data: Path) -> set[str]:
-    """Return the nodes that answer and have no lost disk left to recover from."""
+    """Return the nodes that answer and are not recovering from a lost disk."""
     done = hearsay_here("cluster", "status", "--data", data, "--json")
     nodes = {name: it for name, it in json.loads(done.stdout)["nodes"].items() if it is not None}
     records = {name: [r for r in it["records"] if r["node"] == name] for name, it in nodes.items()}
@@ -156,7 +156,7 @@ def sound(data: Path) -> set[str]:
 
 
 def eventually(look: Callable[[], bool]) -> bool:
-    """Return whether ``look`` succeeds within 100 tries; each try is slow, so there is no pause."""
+    """Return whether ``look`` succeeds within 100 tries, which are slow enough to need no sleep."""
     return any(look() for _ in range(100))
 
 
@@ -170,7 +170,7 @@ def test_status_without_a_configuration_is_bad_input(tmp_path: Path) -> None:
 def test_tls_is_chosen_by_option_or_by_file_not_both(tmp_path: Path) -> None:
     done = hearsay_here("cluster", "up", "--tls", "--configuration", tmp_path / "c.json")
     assert done.returncode == 2
-    assert done.stderr.startswith('hearsay: --tls: set "tls" in the configuration file')
+    assert done.stderr.startswith("hearsay: --tls: cannot be used with a configuration file")
 
 
 def test_certificates_that_cannot_be_made_are_the_environments_fault(tmp_path: Path) -> None:

@@ -215,9 +215,9 @@ CORNERS = {
         *("[1, 2]", "[2]"),
     ),
 }
-"""Corner cases by name, each a tuple (options, history, good, bad).
+"""Corner cases by name, each a tuple (options, history, valid answer, invalid answer).
 
-The history contains a "?". It is valid if good replaces the "?", and invalid if bad does.
+The history has a "?" where the test fills in one of the two answers.
 """
 
 

@@ -27,10 +27,10 @@ FOR_FILES = {
     "--linearizable-keys": None,
     "--draw": "pictures",
 }
-"""The options of ``hearsay check`` that apply to history files but not to stored runs.
+"""The options of ``hearsay check`` that apply to history files, and are an error for a stored run.
 
-Each has a sample value, which is ``None`` for a flag. Some values equal the option's default, which
-must be refused for a run, too.
+Each has a sample value, or ``None`` for a flag. Some samples are the option's default, to test that
+giving the option is an error even then.
 """
 
 COMMANDS = get_command(app)

@@ -1,4 +1,4 @@
-"""``hearsay campaign`` as a user runs it, in processes that are really killed."""
+"""Tests that run ``hearsay campaign`` as a user does, including killing and resuming it."""
 
 from __future__ import annotations
 

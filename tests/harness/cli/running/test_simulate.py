@@ -24,7 +24,7 @@ from tests.harness.cli.hearsay import ROOT, TIMEOUT_S, command, hearsay
 
 PLAN: Final = draw_plan(0, {})
 FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")
-"""Options with which every seed fails, and soon."""
+"""Options with which a run fails quickly, whatever its seed."""
 VALID: Final = JudgedSeed(
     seed=0,
     code=ExitCode.VALID,
@@ -88,7 +88,7 @@ def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> N
     assert f"{counted(len(runs), 'seed')}: " in done.stdout
     assert all(run.verdict.exists() for run in runs)
     screen = done.stdout.splitlines()[-SCREEN_ROWS:]
-    assert any(" invalid, first seed " in line for line in screen)
+    assert any(" invalid; the first is seed " in line for line in screen)
     assert any("Rule broken at" in line for line in screen)
     assert [line.split()[0] for line in screen[-2:]] == ["report", "repeat"]
 

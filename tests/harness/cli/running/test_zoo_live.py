@@ -1,4 +1,4 @@
-"""``hearsay zoo --live``, with runs that only pretend to be live."""
+"""Tests of ``hearsay zoo --live``, with stubs in place of live runs."""
 
 from __future__ import annotations
 

@@ -32,9 +32,12 @@ def search() -> Search:
 class Life:
     """A cluster whose nodes keep running while random events happen to them.
 
-    Only vote requests may arrive late; any other message arrives next or is lost. ``_spent`` holds
-    (candidate, term) for each candidate that got a vote. ``members`` reports it as no longer
-    standing for election, to match the states of the exhaustive search.
+    A message is delivered in the step after it was sent, or never. Only vote requests may also
+    arrive later.
+
+    The exhaustive search simplifies its states: a candidate that gets a vote but does not win at
+    once stops being a candidate. To make the states comparable, ``_spent`` records the (candidate,
+    term) of each vote, and the method ``members`` does not report those nodes as candidates.
     """
 
     def __init__(self, rng: random.Random) -> None:
@@ -55,7 +58,7 @@ class Life:
         return with_rests([CensusNode()] * NODES, range(NODES), rests)
 
     def go_on(self) -> None:
-        """Advance the cluster by one event."""
+        """Take one random step: deliver a message, or let a node time out or tick."""
         late = [
             message
             for node, asked in self._asked.items()

@@ -1,4 +1,4 @@
-"""The exhaustive search of a tiny cluster catches mutants, and finds no fault in correct nodes."""
+"""The exhaustive search of a tiny cluster catches mutants, and finds no bug in correct nodes."""
 
 from __future__ import annotations
 

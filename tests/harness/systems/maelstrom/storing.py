@@ -1,7 +1,7 @@
 """A Maelstrom node for all workloads, which keeps its state in the service lin-kv.
 
-Every request reads the state, changes it, and writes it back if nobody else has meanwhile.
-``--stale`` makes a node answer reads from the state that it has seen last.
+Every request reads the state, changes it, and writes it back with a compare-and-set. ``--stale``
+makes a node answer reads from the state that it has seen last.
 """
 
 import json
@@ -34,7 +34,7 @@ class Node:
         print(json.dumps({"src": self.name, "dest": to, "body": body}), flush=True)
 
     def ask(self, **body: object) -> dict[str, Any]:
-        """Send a request to the service and return the answer; other messages wait meanwhile."""
+        """Send a request to lin-kv and return the answer; other messages wait meanwhile."""
         self.sent += 1
         self.send("lin-kv", {"key": "state", "msg_id": self.sent, **body})
         while True:

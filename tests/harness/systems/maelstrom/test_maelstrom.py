@@ -45,7 +45,7 @@ def cluster(
 
 
 async def broadcast_in_a_partition(system: OwnSystem) -> None:
-    """Send the value 1 to all nodes, then cut ``n0`` off; check that only n0 misses the value 2."""
+    """Send 1, cut n0 off, then send 2; check that only n0 misses the 2."""
     client = system.client(PROCESS, 1)
     assert await client.call(Add("k0", 1)) == Ok()
     assert (await system.settled(PATIENCE_S))[0]

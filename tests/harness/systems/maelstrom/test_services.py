@@ -15,7 +15,7 @@ SEEDS = range(20)
 
 
 def service(name: str, seed: int = 0) -> Ask:
-    """Return a function that sends a request of a client to a new service."""
+    """Create the service ``name``, and return a function that sends it a client's request."""
     answer = all_services(random.Random(seed))[name]
     return lambda client, kind, **fields: answer(client, {"type": kind, "key": "x", **fields})
 

@@ -1,4 +1,4 @@
-"""Before a run begins, a user's system must be complete and support the planned faults."""
+"""A user's system must define all required members, and support the faults planned for a run."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "refusals": "40001"}, "Store.refusals is '40001', not a tuple"),
         ({"command": method, "refusals": KeyError}, "a tuple of one element needs a comma"),
         ({"command": method, "files": ("../x",)}, "relative to the node's directory"),
-        ({"command": method, "log_alarms": ("(",)}, "log_alarms of Store: '(': missing )"),
+        ({"command": method, "log_alarms": ("(",)}, "log_alarms: '(' is not a regular expression"),
         ({"command": method, "promises": "much"}, "it promises 'much', which is none of"),
     ],
 )

@@ -101,7 +101,7 @@ async def disobeying() -> None:
 
 
 async def never(begun: asyncio.Event, loop: asyncio.AbstractEventLoop) -> None:
-    """Tell ``loop`` that the call has begun, and never end."""
+    """Set the event ``begun``, which belongs to ``loop``, and then never return."""
     loop.call_soon_threadsafe(begun.set)
     await disobeying()
 
@@ -161,7 +161,7 @@ async def test_a_declared_refusal_has_failed_and_ends_the_connection() -> None:
 
 
 class PlainClient:
-    """A synchronous client; a call returns whether it runs in the thread that made the client."""
+    """A synchronous client that answers True if it is called in the thread that created it."""
 
     def __init__(self, blocks: threading.Event) -> None:
         self.blocks = blocks

@@ -23,7 +23,10 @@ from tests.processes import wait_until_dead
 pytestmark = pytest.mark.live
 
 CHANGES_USER = "import os, signal, socket; os.setgid(65534); os.setuid(65534)\n"
-"""Imports come first, because the new user may be unable to read the standard library."""
+"""Python code that switches to the user nobody.
+
+Its imports come first, because that user may be unable to read the standard library.
+"""
 STARTS_OTHERS = """
 import os, signal
 for own_session in (False, True):

@@ -1,4 +1,4 @@
-"""Links can be told apart even if all nodes reach a peer's port at the same address."""
+"""Hearsay knows which node opened a connection, even if all nodes connect to the same address."""
 
 from __future__ import annotations
 

@@ -403,7 +403,7 @@ def test_a_busy_session_accepts_no_second_operation() -> None:
 
 
 class World(Enum):
-    """The true fate of one attempt to send a request, which the client never sees."""
+    """The true fate of one attempt to send a request. Only the test knows it, not the client."""
 
     UNDER_WAY = "may be executed yet"
     EXECUTED = "executed"

@@ -1,8 +1,8 @@
-"""Breaking any rule of the protocol changes the output of some transcript.
+"""Breaking almost any rule of the protocol changes the output of some transcript.
 
 So every decision in ``core/rules.py`` has a test that guards it. A yes-or-no rule is broken by
 forcing it to yes, and also to no. Other rules are replaced by the functions in ``WRONG``.
-``UNSEEN`` lists the breakages that no transcript shows.
+``UNSEEN`` lists the exceptions.
 """
 
 from __future__ import annotations
@@ -188,10 +188,10 @@ UNSEEN: dict[tuple[str, Rule], str] = {
     ("reads_end_with_leadership", yes): "it is the rule itself, which has no exception",
     ("has_stepped_down", yes): "is_leader_evidence is asked first",
 }
-"""The (rule name, wrong replacement) pairs that change no transcript, each with the reason.
+"""The ways to break a method of ``Rules`` that change no transcript, each with the reason.
 
-Mostly a second rule compensates for the broken one, so that only ``test_rules`` notices. A mutant
-has to break both rules to show the bug.
+A key is (method name, wrong function to use instead). Usually a second method makes up for the
+broken one, so a mutant has to break both. Breaking just one fails only ``test_rules``.
 """
 
 
@@ -215,10 +215,10 @@ def counted(rule: Rule) -> Rule:
 
 @cache
 def differing() -> dict[tuple[str, Rule], list[Path]]:
-    """Map each (rule name, wrong replacement) to the transcripts worth trying, shortest first.
+    """Map each way to break a method of ``Rules`` to the transcripts that may reveal it.
 
-    These are the transcripts in which the replacement answers differently from the correct rule at
-    least once. It cannot change any other transcript.
+    A key is (method name, wrong function to use instead). A transcript is listed if the two return
+    different results at least once during its replay. The shortest transcripts come first.
     """
     found: dict[tuple[str, Rule], list[Path]] = defaultdict(list)
     differ: set[tuple[str, Rule]] = set()

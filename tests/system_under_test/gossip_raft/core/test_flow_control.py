@@ -64,7 +64,7 @@ SOON = Nanos(50 * MS)
 
 
 class Leader:
-    """A leader of three nodes that reaches no other node; only its own disk answers."""
+    """The leader of a three-node cluster; its disk writes complete, but no peer answers it."""
 
     def __init__(self, config: NodeConfig = CONFIG, leads: bool = True) -> None:
         self.now = Nanos(0)
@@ -75,7 +75,7 @@ class Leader:
             self._campaign()
 
     def drain(self) -> list[tuple[str, Body]]:
-        """Perform the node's pending effects; return its messages to non-members."""
+        """Perform the node's pending effects; return (client, body) for each reply to a client."""
         sent = (m for ready in drain(self.node) for m in ready.messages)
         return [(m.target, m.body) for m in sent if m.target not in MEMBERS]
 

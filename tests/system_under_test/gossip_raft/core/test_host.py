@@ -28,7 +28,7 @@ from hearsay.system_under_test.names import Nanos, NodeId
 
 
 class Ports:
-    """A fake clock, disk and network for one host; it records calls and syncs only when told to."""
+    """A fake clock, disk and network that record a host's calls; the test completes each sync."""
 
     def __init__(self) -> None:
         self.done: list[str] = []

@@ -1,4 +1,4 @@
-"""Replaying a transcript of tests/golden gives the output that is recorded in it."""
+"""Replaying each transcript in ``tests/golden`` gives the output that the transcript records."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Tests of the protocol's requirements that no single method of ``Rules`` decides.
 
-They concern the order of a node's actions, what its messages say about it, and what must be on disk
-first.
+They concern the order of a node's actions, the state that it reports in messages, and what must be
+on disk first.
 
 Each test names the rule or detail of ``docs/protocol.md`` that it guards.
 """
@@ -73,15 +73,15 @@ def said(
 ) -> Message:
     """Make a message from ``source`` to n0 that carries ``body`` and the gossip ``records``.
 
-    The message says that its sender has recently heard from n0. It also carries a sign of life for
-    the node of each record: a ``Digest`` whose beat is the record's counter.
+    The message says that its sender has recently heard from n0. It also has a ``Digest`` for each
+    record, so that n0 takes the record's node to be alive.
     """
     digest = tuple(Digest(r.node, r.incarnation, r.counter, r.counter) for r in records)
     return Message(source, N0, RequestId(request), Term(term), records, body, digest, hears=True)
 
 
 class Driven:
-    """A real node n0, for which the test plays the peers n1 and n2; ``obey`` plays its host."""
+    """A real node n0, for which the test plays the host and the peers n1 and n2."""
 
     def __init__(self, durable: DurableState | None = None) -> None:
         self.node = Node(CONFIG, durable or DurableState(), random.Random(1), Nanos(0))
@@ -96,7 +96,7 @@ class Driven:
         return drain(self.node)
 
     def lead(self) -> None:
-        """Elect n0 for the next term with n1's vote; only n0 has the term's no-op on disk."""
+        """Elect n0 for the next term with n1's vote; afterwards only n0 has the term's no-op."""
         self.now = LATER
         for _ in ("pre-vote", "vote"):
             self.node.tick(self.now)
@@ -272,7 +272,7 @@ def test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it()
 
 
 def role_after(news: Message) -> str:
-    """Return n0's role after its election time-out, if ``news`` arrives at the last moment.
+    """Return n0's role after its election time-out, if ``news`` arrives just before that.
 
     At the start, n0 learns by gossip that n2 is the leader.
     """

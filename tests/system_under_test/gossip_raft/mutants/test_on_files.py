@@ -1,4 +1,4 @@
-"""Mutants with a storage bug show that bug, and no other, on real files too."""
+"""Mutants with a storage bug show that bug, and no other, on real files as on simulated disks."""
 
 from __future__ import annotations
 

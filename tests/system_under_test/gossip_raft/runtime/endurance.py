@@ -50,6 +50,7 @@ class Endured:
         starting: The number of kills that hit a node while it was still starting up.
         seconds: The time for which nodes were being killed.
         deaths: Nodes that died without being killed: there must be none.
+        damaged, robbed: The node whose log was damaged, and the one whose log was deleted.
         missing: Keys whose write was acknowledged, but is gone.
     """
 
@@ -180,8 +181,8 @@ class Killer:
         """Stop a follower that was not damaged before, damage its disk, and return its name.
 
         The node must refuse to start on that disk, and is then started with ``rebuild``. Until then
-        ``run`` kills only the other nodes. Return only when the node is a voter again. The next
-        strike waits for this, because a cluster of three cannot survive two lost disks.
+        the random kills spare it. Return only when it has recovered and may vote again, because a
+        cluster of three cannot survive two lost disks.
         """
         name = await self._follower()
         node = self._nodes[name]
@@ -219,7 +220,7 @@ class Killer:
 
 
 def _damage(directory: Path, rng: random.Random) -> None:
-    """Flip one bit in the first half of a node's log, so that it cannot pass for a torn write."""
+    """Flip a bit in the first half of a node's log; at the end it would look like a torn write."""
     wal = directory / "wal.log"
     data = bytearray(wal.read_bytes())
     data[rng.randrange(len(data) // 2)] ^= 1 << rng.randrange(8)

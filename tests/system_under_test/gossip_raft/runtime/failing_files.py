@@ -30,7 +30,7 @@ def small_file_system(place: Path, mebibytes: int) -> Iterator[None]:
 
 
 class Crash(BaseException):
-    """Raised where the machine stops."""
+    """Raised by a file operation to simulate a crash of the machine at that point."""
 
 
 class CrashingFiles(Files):
@@ -115,7 +115,7 @@ class CrashingFiles(Files):
 
 
 class SmallDisk(Files):
-    """A disk with ``room`` bytes left, which ``reserve`` uses up and removing files gives back."""
+    """A disk with ``room`` bytes left; writes and reservations use them, deletions free them."""
 
     def __init__(self, room: int) -> None:
         self.room = room

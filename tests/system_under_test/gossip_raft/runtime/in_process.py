@@ -43,7 +43,7 @@ async def node_in_process(
     peer: str | None = NOBODY,
     metrics: bool = False,
 ) -> AsyncIterator[NodeInProcess]:
-    """Start n0 of the cluster "test"; n1 is at ``peer``, or does not exist if that is ``None``."""
+    """Start n0 of the cluster "test"; ``peer`` is n1's address, or ``None`` if n0 is alone."""
     n0 = NodeId("n0")
     addresses = {n0: "127.0.0.1:0"} | ({} if peer is None else {NodeId("n1"): peer})
     configuration = Configuration(

@@ -116,7 +116,7 @@ class LiveCluster:
         return reply.values
 
     async def leader(self) -> NodeId:
-        """Return the leader; wait for one by reads that only a leader answers."""
+        """Wait until a read succeeds, which needs a leader; then return the leader."""
         for _ in range(10):
             await self.read("x")
             claims = [(s.term, n) for n, s in (await self.statuses()).items() if _leads(s)]
@@ -129,7 +129,7 @@ class LiveCluster:
         return msgspec.json.Decoder(NodeEvent).decode_lines(lines)
 
     def judge(self, *more: str) -> Verdict:
-        """Check the traces of all nodes, and of ``more``."""
+        """Check the traces of all nodes, including the additional ones named in ``more``."""
         traces = {node: self.trace(node) for node in (*self.addresses, *more)}
         return check_traces(traces, budget=Budget())
 

@@ -134,7 +134,7 @@ async def put(http: httpx.AsyncClient, value: object, key: str) -> httpx.Respons
 
 
 async def put_until_known(http: httpx.AsyncClient, value: object, key: str) -> int:
-    """Put ``value``, retrying as a client should until it succeeds; return its log index."""
+    """Put ``value``, retrying until that succeeds; return its log index."""
     for _ in range(20):
         try:
             answer = await put(http, value, key)

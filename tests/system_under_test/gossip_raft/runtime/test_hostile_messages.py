@@ -78,9 +78,9 @@ async def node(tmp_path: Path) -> AsyncIterator[NodeInProcess]:
 
 
 def state(node: NodeInProcess) -> Status:
-    """Return the node's status without the fields that change as time passes, such as its role.
+    """Return the node's status without the fields that a time-out may change, such as its role.
 
-    Its only peer is not running, so the other fields change only if it accepts a test's message.
+    The node's only peer is down, so the other fields change only if it accepts a test's message.
     """
     status = node.status
     return structs.replace(status, role="", leader=None, records=(), suspected=())
@@ -210,12 +210,12 @@ def put(*commands: wire.Command, **envelope: Any) -> wire.PutEntriesRequest:
         ("PutEntriesRPC", put(target="n1"), "the message is for n1, but this is n0"),
         ("PutEntriesRPC", put(target=""), "this is n0"),
         ("PutEntriesRPC", put(cluster=""), "for cluster ''"),
-        ("PutEntriesRPC", put(wire.Command()), "Command: no alternative is set"),
+        ("PutEntriesRPC", put(wire.Command()), "Command: no field of its oneof is set"),
         ("PutEntriesRPC", put(wire.Command(put=wire.Put(key="x"))), "value is missing"),
         (
             "PutEntriesRPC",
             put(wire.Command(put=wire.Put(key="x", value=wire.Scalar()))),
-            "Scalar: no alternative is set",
+            "Scalar: no field of its oneof is set",
         ),
         (
             "PutEntriesRPC",
@@ -360,7 +360,7 @@ def requests(*kinds: type[Body]) -> st.SearchStrategy[list[Message]]:
 
 
 async def survives(said: list[Message], source: str, peer: str | None) -> Status:
-    """Send all messages at once from ``source`` to a new node; return its status afterwards."""
+    """Start a node, send it all messages at once as ``source``, and return the node's status."""
     codec = Codec("test")
     with tempfile.TemporaryDirectory() as directory:
         async with node_in_process(Path(directory), peer=peer) as node:

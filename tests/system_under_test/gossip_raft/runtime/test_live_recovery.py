@@ -111,7 +111,7 @@ async def test_a_damaged_log_is_refused_by_name_and_rebuilt_on_demand(tmp_path: 
 
 @pytest.fixture
 def tiny_disk(tmp_path: Path) -> Iterator[Path]:
-    """Mount a file system of 8 MiB for the data of n0, if that is permitted."""
+    """Mount a file system of 8 MiB for the data of n0; skip the test if that is not permitted."""
     place = tmp_path / "n0"
     place.mkdir()
     with small_file_system(place, mebibytes=8):

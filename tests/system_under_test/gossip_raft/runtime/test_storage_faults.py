@@ -1,4 +1,4 @@
-"""Crashes at every file operation, full disks, lost files (PROTOCOL rules 11 and 12)."""
+"""Tests of storage under crashes, full disks and lost files (PROTOCOL rules 11 and 12)."""
 
 from __future__ import annotations
 

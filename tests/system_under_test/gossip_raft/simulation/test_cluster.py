@@ -82,7 +82,8 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
     first, second = (node for node in cluster.nodes if node != leader)
     done(cluster.kill(first))
     refusal = (
-        f"skipped: only {leader} of the other voters would still have all data, not a majority"
+        f"skipped: only {leader} of the other voters would still have all data, and a majority"
+        " is needed"
     )
     assert done(cluster.remove(second)).words == done(cluster.lose_disk(second)).words == refusal
     done(cluster.start(first))

@@ -28,11 +28,11 @@ from tests.system_under_test.gossip_raft.watched import done
 
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
 PATIENCE = SessionTimeouts(attempt=Nanos(10 * SECOND), operation=Nanos(10 * SECOND))
-"""Time-outs that leave time for one attempt only, so that no retry hides how it ended."""
+"""Time-outs that leave no time for a retry, so that a test sees how the first attempt ended."""
 
 
 class Alone:
-    """A cluster of one node, which leads, with clients."""
+    """A simulated one-node cluster whose node has become leader."""
 
     def __init__(self) -> None:
         rng = random.Random(1)
@@ -45,9 +45,9 @@ class Alone:
         self._clients = 0
 
     def ask(self, client: str | None = None) -> list[tuple[int, Ending]]:
-        """Begin a read by a new client, and return a list that is still empty.
+        """Begin a read by a new client, optionally named ``client``; return an empty list.
 
-        When the read ends, (duration, answer or refusal or time-out) is appended to that list.
+        When the read ends, the pair (duration, ``Ending``) is appended to that list.
         """
         self._clients += 1
         name = ClientId(client or f"p{self._clients}")

@@ -15,7 +15,7 @@ from tests.system_under_test.gossip_raft.watched import WatchedCluster, done
 
 
 class VotesAnyway(Rules):
-    """Rules of a node that votes although it has lost its earlier promises."""
+    """Rules of a node that votes even after losing its disk, and with it its earlier votes."""
 
     def may_vote(self, term: Term, abstains: Term, *, recovering: bool) -> bool:
         del term, abstains, recovering

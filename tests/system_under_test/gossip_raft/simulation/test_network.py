@@ -1,4 +1,4 @@
-"""The effects of conditions on simulated links; each condition can be lifted by itself."""
+"""Tests of what each condition does to simulated links, and that each can be lifted separately."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
 
 @dataclass
 class World:
-    """Two nodes and clients, which record the messages that reach them, and when."""
+    """A network of two nodes and their clients; it records which messages arrive, and when."""
 
     scheduler: Scheduler = field(default_factory=Scheduler)
     heard: list[tuple[str, Message]] = field(default_factory=list)
@@ -362,7 +362,7 @@ def test_healing_all_lifts_every_condition(world: World, condition: Condition) -
 def test_no_request_of_a_client_arrives_twice_or_after_a_certain_refusal(
     steps: list[Condition | int | str],
 ) -> None:
-    """Take random steps, each according to its type.
+    """Check this for random sequences of faults, pauses and requests.
 
     A ``Condition`` is imposed, or lifted if it is in force. An int is a number of milliseconds to
     let pass. A str names a client that sends a request.

@@ -1,4 +1,4 @@
-"""Virtual time runs in order, and a timer that is moved fires once."""
+"""Events run in the order of their virtual times, and a timer that is moved fires once."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ ELEMENTS = range(1, 50)
 
 
 class Watched(OwnSystem):
-    """A system with helpers to read and extend one set per node; ``deaths`` records node deaths."""
+    """A system with helpers to read and extend the set "k1" on a node; it records ``deaths``."""
 
     deaths: tuple[str, ...] = ()
 
@@ -43,7 +43,7 @@ class Watched(OwnSystem):
         return tuple(int(element or 0) for element in elements)
 
     async def add(self, node: int, *elements: int) -> bool:
-        """Add ``elements`` to the set of ``node``; return whether it has confirmed them all."""
+        """Add ``elements`` to the set on ``node``; return whether all were acknowledged."""
         client = self.client(ProcessId(0), node)
         outcomes = [await client.call(Add("k1", element)) for element in elements]
         await client.close()

@@ -1,4 +1,4 @@
-"""Faults damage files in places that a storage engine must notice; the damage can be undone."""
+"""File faults hit bytes that a storage engine depends on, and their damage can be undone."""
 
 from __future__ import annotations
 

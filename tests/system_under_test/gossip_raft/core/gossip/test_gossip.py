@@ -1,4 +1,4 @@
-"""Gossip in a simulated cluster: news of all nodes, suspicion, fanout, and clusters without gossip.
+"""Tests of how gossip spreads news and detects silent nodes, and of clusters without gossip.
 
 See PROTOCOL D9 and its section "Without gossip".
 """

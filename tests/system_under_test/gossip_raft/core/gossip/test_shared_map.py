@@ -55,7 +55,7 @@ class Side:
             self.learn(known)
 
     def learn(self, known: GossipRecord) -> GossipRecord:
-        """Deliver the record ``known`` in a message from the node it describes, and return it."""
+        """Deliver a gossip record as if sent by the node that it describes; return the record."""
         own = (RequestId(1), Term(0), (known,), UpdatePosition())
         self.gossip.hear(Message(known.node, self.state.id, *own))
         return known

@@ -1,4 +1,4 @@
-"""All nodes keep the same newest raw entries, up to a size limit, and count the dropped ones."""
+"""All nodes drop the same old raw entries once a size limit is reached, and count them."""
 
 from __future__ import annotations
 

@@ -74,7 +74,7 @@ class Map:
 def maps(draw: st.DrawFn) -> Map:
     """Draw a cluster in which the sync sources form no cycle.
 
-    In some order of the nodes, each one pulls from none or from an earlier one that is not behind.
+    The nodes are shuffled. Each has no source, or an earlier node whose log is at least as long.
     """
     size = draw(st.integers(4, 9))
     others = draw(st.permutations([NodeId(f"n{i}") for i in range(1, size)]))

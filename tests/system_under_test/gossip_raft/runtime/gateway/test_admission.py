@@ -150,7 +150,7 @@ async def test_the_log_says_what_is_compacted_and_never_shows_a_gap(
 
 
 def endless() -> tuple[AsyncIterator[bytes], asyncio.Event]:
-    """Return a body that stops after its first byte, and an event for when that byte is read."""
+    """Return a body that hangs after its first byte, and an event for when that byte is read."""
     begun = asyncio.Event()
 
     async def body() -> AsyncIterator[bytes]:

@@ -37,7 +37,7 @@ from tests.system_under_test.gossip_raft.records import record
 from tests.system_under_test.gossip_raft.runtime.in_process import NodeInProcess, node_in_process
 
 Samples = dict[tuple[str, tuple[str, ...]], float]
-"""Metrics by name and values of the labels, in the order of the labels' names."""
+"""Maps (metric name, label values) to a sample's value; labels are sorted by name."""
 N0 = NodeId("n0")
 NOW = datetime.fromtimestamp(Path(__file__).stat().st_mtime, UTC)
 

@@ -100,13 +100,13 @@ def test_another_clusters_message_is_refused() -> None:
             "gossip is missing",
         ),
         (wire.VoteRequest(envelope=envelope()), "last is missing"),
-        (wire.PullEntriesReply(envelope=envelope()), "no alternative is set"),
-        (wire.ClientReply(envelope=envelope()), "no alternative is set"),
+        (wire.PullEntriesReply(envelope=envelope()), "no field of its oneof is set"),
+        (wire.ClientReply(envelope=envelope()), "no field of its oneof is set"),
         (
             wire.AckEntriesRequest(envelope=envelope(), session=wire.Session()),
-            "no alternative is set",
+            "no field of its oneof is set",
         ),
-        (wire.AdministerRequest(envelope=envelope()), "no alternative is set"),
+        (wire.AdministerRequest(envelope=envelope()), "no field of its oneof is set"),
         (
             wire.PullEntriesReply(
                 envelope=envelope(),
@@ -130,7 +130,7 @@ def test_another_clusters_message_is_refused() -> None:
             wire.PutEntriesRequest(
                 envelope=envelope(), session=wire.Session(), commands=[wire.Command()]
             ),
-            "Command: no alternative is set",
+            "Command: no field of its oneof is set",
         ),
         (
             wire.PutEntriesRequest(
@@ -138,7 +138,7 @@ def test_another_clusters_message_is_refused() -> None:
                 session=wire.Session(),
                 commands=[wire.Command(put=wire.Put(key="x", value=wire.Scalar()))],
             ),
-            "Scalar: no alternative is set",
+            "Scalar: no field of its oneof is set",
         ),
     ],
     ids=lambda value: value if isinstance(value, str) else type(value).__name__,

@@ -58,7 +58,7 @@ def message(body: Body, request: int = 1, source: str = "n0", target: str = "n1"
 
 
 class Waiting(dict[tuple[str, RequestId], Any]):
-    """The questions that wait for an answer; it reports which ones are removed."""
+    """A dict of requests that await a reply; it puts each deleted key in a queue for the test."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -86,7 +86,7 @@ class End:
             return await self.received.get()
 
     async def forgets(self) -> tuple[str, RequestId]:
-        """Wait until this end drops a pending request; return its sender and its ID.
+        """Wait until this node drops a pending request; return the request's (sender, ID).
 
         A received request is dropped when it is answered or given up.
         """
@@ -103,7 +103,7 @@ class End:
 
 @pytest_asyncio.fixture
 async def ends() -> AsyncIterator[tuple[End, End]]:
-    """Start the network ends of n0 and n1; only n0 knows the other's address."""
+    """Start the network endpoints of n0 and n1; only n0 knows the other's address."""
     n1 = End("n1", {})
     n0 = End("n0", {NodeId("n1"): await n1.listen()})
     yield n0, n1

@@ -245,7 +245,7 @@ async def test_missing_or_broken_certificates_are_the_configurations_fault(
     tmp_path: Path, certificates: Path
 ) -> None:
     (certificates / "n0.pem").write_text("no certificate")
-    with pytest.raises(ConfigurationError, match=r"tls\.directory: certificates of n0"):
+    with pytest.raises(ConfigurationError, match=r"tls\.directory: cannot load .* of n0"):
         async with node_in_process(tmp_path / "n0", certificates):
             pass
     with pytest.raises(ConfigurationError, match="No such file"):
