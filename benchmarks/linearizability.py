@@ -368,7 +368,9 @@ def main() -> None:
         "--objects", action="store_true", help="print only the third table (kinds of objects)"
     )
     parser.add_argument("--files", nargs="+", metavar=("MODEL", "FILE"), help="judge only these")
-    parser.add_argument("--limit", type=float, default=5.0, help="CPU seconds for each check")
+    parser.add_argument(
+        "--limit", type=float, default=5.0, help="time limit of each check, in CPU seconds"
+    )
     parser.add_argument("--porcupine", action="store_true", help="measure Porcupine, too")
     chosen = parser.parse_args()
     print(f"python {sys.version.split()[0]}, numpy {np.__version__}, {os.cpu_count()} cores")

@@ -153,7 +153,7 @@ def main(
             ("bulk, median turn", lambda m: sorted(m.bytes_per_s)[turns // 2] / 1e6, "MB/s"),
             ("connections that echo", lambda m: m.echoed, ""),
             ("opening them", lambda m: m.opening_ns / 1e6, "ms"),
-            ("until all have echoed once", lambda m: m.echoing_ns / 1e6, "ms"),
+            ("time for one echo on each", lambda m: m.echoing_ns / 1e6, "ms"),
         ),
     )
     best = max(found[PROXIED].bytes_per_cpu_s) / 1e6
@@ -163,7 +163,7 @@ def main(
         (
             ("gRPC call of 1 KiB, p50", lambda m: _share(m.calls_ns, 0.5) / 1e3, "us"),
             ("gRPC call of 1 KiB, p99", lambda m: _share(m.calls_ns, 0.99) / 1e3, "us"),
-            ("CPU time of the proxy per call, at best", _cpu_us, "us"),
+            ("CPU time of the proxy per call, best turn", _cpu_us, "us"),
         ),
     )
 

@@ -421,7 +421,7 @@ def main() -> None:
     console = Console(width=110)
     console.print(table)
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 2**20
-    console.print(f"largest memory {peak:.1f} GiB")
+    console.print(f"peak memory use: {peak:.1f} GiB")
 
 
 if __name__ == "__main__":

@@ -161,7 +161,7 @@ def answers_in(history: History) -> Observations:
 
 
 def calls_that_saw_nothing(history: History) -> tuple[tuple[str, int], ...]:
-    """Count calls by outcome, to show why a history without observations has none.
+    """Count calls by outcome, to explain why no answer revealed anything about the state.
 
     Return pairs such as ("failed calls", 3). Cost: O(n).
     """

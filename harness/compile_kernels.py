@@ -90,8 +90,8 @@ def _hard_violation() -> list[Op]:
 
     The search must backtrack and enlarge its tables, which compiles the kernels that do so.
     """
-    writes = [(Write("x", n), Ok()) for n in range(CONCURRENT)]
-    reads = [(Read("x"), Ok((n,))) for n in range(CONCURRENT)]
+    writes: list[tuple[Call, Ok]] = [(Write("x", n), Ok()) for n in range(CONCURRENT)]
+    reads: list[tuple[Call, Ok]] = [(Read("x"), Ok((n,))) for n in range(CONCURRENT)]
     return [
         Op(
             index=index,

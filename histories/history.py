@@ -183,7 +183,7 @@ def _require_laws(ops: Sequence[Op]) -> None:
             raise _broken(op, "process", f"is {op.process}, which is not a valid process number")
         if (op.completed == FOREVER) != isinstance(op.outcome, Indeterminate):
             raise _broken(
-                op, "completed", "must be FOREVER exactly when the outcome is indeterminate"
+                op, "completed", "must be FOREVER if and only if the outcome is indeterminate"
             )
         free = free_from.get(op.process, latest)
         if free == FOREVER:

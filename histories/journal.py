@@ -218,7 +218,7 @@ def _require_schema(line: bytes, file: str) -> None:
         return  # decoding the line as an event gives the better error
     if version is not None and version > SCHEMA_VERSION:
         raise MalformedHistory(
-            f"a newer version of this program wrote schema {version}; "
+            f"a newer version of Hearsay wrote this journal (schema {version}); "
             f"this version can read schemas up to {SCHEMA_VERSION}",
             file=file,
             line=1,

@@ -443,7 +443,11 @@ class _Reader:
             raise MalformedHistory(problem, line=self._line, field="value") from error
         if isinstance(value, bool | int | float | str):
             return value
-        raise MalformedHistory(f"{word!r} is not a scalar", line=self._line, field="value")
+        raise MalformedHistory(
+            f"{word!r} is not a number, a quoted text, true, false or nil",
+            line=self._line,
+            field="value",
+        )
 
     def _no_outcome(self, words: str, call: Call) -> MalformedHistory:
         return MalformedHistory(

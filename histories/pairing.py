@@ -194,7 +194,7 @@ class _Pairing:
         process = self.processes.get(event.process)
         if process is None or not process.open or process.op != event.op:
             raise self._broken(
-                "op", f"process {event.process} completes op {event.op}, but is not waiting for it"
+                "op", f"op {event.op} completes, but is not in progress on process {event.process}"
             )
         invoked = self.invocations[event.op]
         if not invoked.time <= event.time < FOREVER:

@@ -37,7 +37,8 @@ class Pace:
     def __post_init__(self) -> None:
         if not 0 < self.duration_min_ns <= self.duration_max_ns:
             raise ImpossiblePlan(
-                f"duration: {self.duration_min_ns}..{self.duration_max_ns} ns needs 0 < min <= max"
+                f"duration: the minimum ({self.duration_min_ns} ns) must be positive,"
+                f" and at most the maximum ({self.duration_max_ns} ns)"
             )
         if min(self.first_ns, self.recovery_ns, self.tail_ns) < 0:
             raise ImpossiblePlan("first_ns, recovery_ns and tail_ns must not be negative")

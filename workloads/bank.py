@@ -65,7 +65,8 @@ class BankOptions:
     )
     funds: Funds = option(
         Funds.BORROWED,
-        "initial balances: 0 and may go negative (borrowed), or taken from the first read (given)",
+        "borrowed: balances start at 0 and may go negative; given: the first read shows the initial"
+        " balances, and none may go negative",
     )
 
 

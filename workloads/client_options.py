@@ -37,8 +37,8 @@ class ClientOptions:
     )
     burst: int = option(
         0,
-        f"average number of calls that begin together; 0 means automatic: {TXN_BURST} for append,"
-        " wr and mini with --system, otherwise 1",
+        f"average number of calls that begin together; 0 picks 1, or {TXN_BURST} if you use"
+        " --system with the workload append, wr or mini",
         most=1000,
     )
     reconnect_ops: int = option(
@@ -46,7 +46,7 @@ class ClientOptions:
     )
     retries: Retries = option(
         Retries.NONE,
-        "requests to retry: only refused ones (none), or also unanswered ones (exactly-once)",
+        "none: resend a request only if it was refused; exactly-once: also if it got no answer",
     )
 
     @property

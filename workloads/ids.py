@@ -33,7 +33,7 @@ from hearsay.workloads.options import option
 class IdOptions:
     """The options of the workload that requests unique identifiers."""
 
-    final_ids: int = option(5, "identifiers that each client draws at the end", least=1)
+    final_ids: int = option(5, "number of IDs that each client requests at the end", least=1)
 
 
 @dataclass(frozen=True, slots=True)

@@ -187,7 +187,7 @@ def pick(distribution: KeyDistribution, count: int, number: int) -> int:
                 if left < weight:
                     return at
                 left -= weight
-            raise AssertionError("unreachable: the drawn number is below the sum of the weights")
+            raise AssertionError("no key was picked, although the weights cover every number")
         case _:
             assert_never(distribution)
 

@@ -32,9 +32,13 @@ _TURN: Final = 6
 class LongForkOptions(KeyOptions):
     """The options of long-fork; each key is a group of registers."""
 
-    keys_active: int = option(3, "number of register groups in use at one time", least=1)
-    ops_per_key: int = option(30, "number of calls before a new register group is used", least=1)
-    registers: int = option(10, "number of registers in a group", least=2)
+    keys_active: int = option(3, "number of keys (groups of registers) in use at one time", least=1)
+    ops_per_key: int = option(
+        30, "number of calls on a key (a group of registers) before a new key is used", least=1
+    )
+    registers: int = option(
+        10, "number of registers in a group; each read covers a whole group", least=2
+    )
 
 
 def group_call(options: LongForkOptions, key: Key, process: ProcessId, number: int) -> Call:

@@ -28,11 +28,15 @@ from hearsay.workloads.options import option
 class MultiRegisterOptions(KeyOptions):
     """The options of multi-register; each key is a group of registers."""
 
-    ops_per_key: int = option(60, "number of calls before a new register group is used", least=1)
-    concurrency_per_key_max: int = option(
-        4, "limit on calls in flight on one register group", least=1
+    ops_per_key: int = option(
+        60, "number of calls on a key (a group of registers) before a new key is used", least=1
     )
-    registers: int = option(3, "number of registers in a group", least=1, most=10)
+    concurrency_per_key_max: int = option(
+        4, "limit on calls in flight on one key (a group of registers)", least=1
+    )
+    registers: int = option(
+        3, "number of registers that one transaction can read or write", least=1, most=10
+    )
     reads_percent: int = option(50, "percentage of transactions that only read", most=100)
 
 

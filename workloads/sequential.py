@@ -43,12 +43,14 @@ from hearsay.workloads.options import option
 class SequentialOptions:
     """The options of the sequential workload, which writes and reads groups of registers."""
 
-    registers: int = option(5, "number of registers in a group", least=2, most=100)
+    registers: int = option(
+        5, "number of registers in a group, which one client writes in order", least=2, most=100
+    )
     reads_percent: int = option(
-        50, "percentage of calls that read a whole register group", most=100
+        50, "percentage of calls that are reads; each covers a group of registers", most=100
     )
     final_groups_max: int = option(
-        20, "number of register groups that are read at the end", least=1
+        20, "number of groups of registers to read at the end of the run", least=1
     )
 
 

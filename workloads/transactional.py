@@ -78,7 +78,8 @@ class TxnOptions:
     final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
     history: Extent = option(
         Extent.WHOLE,
-        "writes in the history: all (whole), or some, so that reads may see others (partial)",
+        "whole: the history has every write; partial: it lacks some, so reads may return unknown"
+        " values (only in the workload wr)",
     )
 
 

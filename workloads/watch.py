@@ -38,7 +38,7 @@ class WatchOptions(MixOptions):
     )
     anew_percent: int = option(
         20,
-        "percentage of watches that start at the newest write, not after the last event seen",
+        "percentage of watches that skip to the newest write; the rest continue the previous watch",
         most=100,
     )
 

@@ -254,9 +254,14 @@ def _parser() -> argparse.ArgumentParser:
         "--rounds", type=int, default=5, help="rounds for each system and load; default 5"
     )
     parser.add_argument(
-        "--seconds", type=float, default=2.0, help="limit on seconds per round of writes; default 2"
+        "--seconds",
+        type=float,
+        default=2.0,
+        help="end a round of writes after this many seconds; default 2",
     )
-    parser.add_argument("--writes", type=int, default=20_000, help="limit on writes per round")
+    parser.add_argument(
+        "--writes", type=int, default=20_000, help="end a round after this many writes"
+    )
     parser.add_argument(
         "--directory", type=Path, help="directory for the data; default: a temporary one"
     )

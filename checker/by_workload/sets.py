@@ -138,8 +138,9 @@ class SetFullChecker:
         if disputed and not wrong:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
-                f"the final reads disagree on {counted(len(disputed), 'element')}: {disputed[0]};"
-                " if nodes need more time to agree, make System.unsettled delay the final reads",
+                f"the final reads disagree on {counted(len(disputed), 'element')}. For example,"
+                f" {disputed[0]}. If nodes need more time to agree, make System.unsettled delay"
+                " the final reads",
             )
         return concluded(wrong, tally.observed(history), counted(len(stale), "stale element"))
 
@@ -247,7 +248,7 @@ def _lost(key: str, element: _Element) -> Anomaly:
     first = min(since, key=lambda op: op.invoked)
     headline = (
         f"Lost element of {describe_key(key)}: {describe_value(element.value)} had been added, but "
-        f"no later read has it"
+        "went missing for good"
     )
     return _missing(
         "lost-element", key, element, first, "and no later read has it", headline=headline

@@ -44,9 +44,7 @@ ConditionOption = Annotated[
     ),
 ]
 JobsOption = Annotated[int, typer.Option(help="Number of processes; 0: one for each core.")]
-CheckJobsOption = Annotated[
-    int, typer.Option(help="Number of keys to check in parallel, if their checks are slow.")
-]
+CheckJobsOption = Annotated[int, typer.Option(help="Largest number of keys to check in parallel.")]
 StalenessOption = Annotated[
     float | None,
     typer.Option(help="Seconds that a read may lag behind, with --condition bounded-staleness."),

@@ -81,7 +81,10 @@ def with_promise(config: RunOptions, promise: str) -> RunOptions:
             model = model_named(promise)
         except KeyError:
             known = ", ".join((*CONDITIONS, *IMPLIES))
-            raise BadInput(f"--system: it promises {promise!r}, which is none of {known}") from None
+            raise BadInput(
+                f"--system: your system promises {promise!r}, which is not a known guarantee;"
+                f" use one of {known}"
+            ) from None
     for checker in workload_of(config).checkers():
         match checker:
             case TransactionChecker(models=models):

@@ -11,13 +11,15 @@ from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import counted, how_often
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
-STAND: Final = "a node that hears of no leader for an election time-out stands for election"
-MAJORITY: Final = "a majority is enough to win a pre-vote, and to win an election"
-MATCH: Final = "a sync source that has the puller's last entry sends the entries that follow"
-ROLL_BACK: Final = "a follower drops conflicting entries if its source's log ends in a later term"
-ANSWER: Final = "a source's answer to a pull reaches the puller, unless a fault prevents it"
-GIVE_UP: Final = "a follower gives up a pull that is not answered in time, and asks again"
-NO_CIRCLE: Final = "a node never pulls from a node that pulls from it"
+STAND: Final = "a node that hears of no leader for an election time-out must stand for election"
+MAJORITY: Final = "a candidate with a majority of the votes must win the pre-vote or election"
+MATCH: Final = "a sync source that has the puller's last entry must send the entries that follow"
+ROLL_BACK: Final = (
+    "a follower must drop conflicting entries if its source's log ends in a later term"
+)
+ANSWER: Final = "a source's answer to a pull must reach the puller, unless a fault prevents it"
+GIVE_UP: Final = "a follower must give up a pull that is not answered in time, and ask again"
+NO_CIRCLE: Final = "a node must not pull from a node that pulls from it"
 
 
 def is_recent(at: int, since: int, until: int) -> bool:

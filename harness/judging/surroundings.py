@@ -23,11 +23,11 @@ from hearsay.histories.history import FaultWindow
 from hearsay.nemesis.partition import cuts_in
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Found.rule``).
-STEP_DOWN: Final = "a leader steps down as soon as it sees a later term"
-UP_TO_DATE: Final = "a node votes only for a candidate whose log is at least as new as its own"
-NEWER_ONLY: Final = "only a follower drops entries, and only if its source's last term is later"
+STEP_DOWN: Final = "a leader must step down as soon as it sees a later term"
+UP_TO_DATE: Final = "a node may vote only for a candidate whose log is at least as new as its own"
+NEWER_ONLY: Final = "only a follower may drop entries, and only if its source's last term is later"
 REPLACE: Final = (
-    "a node that installs a snapshot drops its log if the log lacks the snapshot's last entry"
+    "a node that installs a snapshot must drop its log if the log lacks the snapshot's last entry"
 )
 
 

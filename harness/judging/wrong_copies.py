@@ -28,10 +28,12 @@ COMPARE: Final = (
     "a sync source that lacks the puller's last entry must only say that their logs differ"
 )
 OWN_BRANCH: Final = (
-    "a follower adopts a gossiped commit point only if its log ends in that point's term"
+    "a follower may adopt a gossiped commit point only if its log ends in that point's term"
 )
-FOLLOW_COMMIT: Final = "a follower commits only entries that a leader has committed"
-VOTERS: Final = "a node takes the set of voters from its log, even after a restart or a snapshot"
+FOLLOW_COMMIT: Final = "a follower may commit only entries that a leader has committed"
+VOTERS: Final = (
+    "a node must take the set of voters from its log, even after a restart or a snapshot"
+)
 
 
 def wrong_commit(run: Traced, node: str, at: int) -> Found:

@@ -124,7 +124,8 @@ def check_options(chosen: RunOptions) -> None:
     if chosen.time_s * chosen.rate_hz > OPERATIONS_MAX:
         calls = f"{chosen.rate_hz:g} operations a second for {chosen.time_s:g} s"
         raise BadInput(
-            f"--rate: {calls} are more than {OPERATIONS_MAX:,} operations; lower --rate or --time"
+            f"--rate: {calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
+            " lower --rate or --time"
         )
     if chosen.system is not None:
         _check_own_system(chosen)

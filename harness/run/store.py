@@ -177,7 +177,7 @@ class RunStore:
             shutil.rmtree(run.path)
         except OSError as error:
             raise EnvironmentFailure(
-                f"cannot move {run.path} below {self.root}: {error.strerror}"
+                f"cannot move {run.path} into {self.root}: {error.strerror}"
             ) from error
         moved = RunDirectory(place)
         self._link(LATEST, moved)

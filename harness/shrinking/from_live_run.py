@@ -34,7 +34,8 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     config = record.config
     if config.system is not None:
         raise BadInput(
-            f"{run.path}: tested {config.system}, but only Hearsay's own cluster can be simulated"
+            f"{run.path}: this run tested {config.system},"
+            " but only Hearsay's own cluster can be simulated"
         )
     main_phase = _main_phase(read_journal(run.journal).events, config.time_s)
     return Plan(

@@ -225,7 +225,7 @@ class Shrinking:
         return self._shown_in(simulate(self.best))[0]
 
     def _choose_failure(self) -> None:
-        """Choose the run's earliest failure as the one to preserve: it needs the shortest run."""
+        """Choose the earliest failure to preserve, so that the rest of the run can be cut off."""
         if len(self.failures) > 1:
             self.doing = "finding the first failure"
             self._end_early()

@@ -70,7 +70,9 @@ def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
         if is_integer(f) and 0 <= f < len(_NUMBERED):
             f = _NUMBERED[f]
         if not isinstance(f, str):
-            raise Strange("the field Op is missing; expected get, put, cas ...", number, "Input")
+            raise Strange(
+                "needs a field Op that names the call, such as get, put or cas", number, "Input"
+            )
         key = _first(asked, "key", "k")
         outputs = _fields(told) if isinstance(told, dict) else {"value": told}
         client = fields.get("clientid")

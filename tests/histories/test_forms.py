@@ -229,7 +229,7 @@ def test_independent_keys_are_seen_where_every_value_is_a_pair() -> None:
 def test_a_drain_is_as_many_dequeues_as_it_answers() -> None:
     taken = readings(Queues(), ("drain", None, "ok", [5, 6]), ("drain", None, "fail", None))
     assert taken == [Exchange(Dequeue("queue"), Ok((5,))), Exchange(Dequeue("queue"), Ok((6,)))]
-    with pytest.raises(Unreadable, match="may have taken any element"):
+    with pytest.raises(Unreadable, match="may have removed any element"):
         readings(Queues(), ("drain", None, "info", None))
 
 
@@ -271,7 +271,7 @@ def test_early_reads_are_left_out_only_where_some_are_marked_as_final() -> None:
         (Sets(), ("read", None, "ok", 3), "must return a collection, not 3"),
         (Counters(), ("add", "x", "ok", "x"), "not a whole number"),
         (Identifiers(), ("generate", None, "ok", None), "new identifier"),
-        (Banks(), ("transfer", 3, "ok", 3), ":from :to :amount"),
+        (Banks(), ("transfer", 3, "ok", 3), ":from, :to and :amount"),
         (REGISTERS, ("txn", 3, "ok", 3), "needs steps like"),
         (Versions(), ("put", "a", "ok", "a"), "the key's expected version"),
         (Versions(), ("put", ["a", "b"], "ok", None), "not a whole number"),

@@ -146,7 +146,7 @@ def test_no_time_is_refused() -> None:
 
 
 def test_an_impossible_pace_is_refused() -> None:
-    with pytest.raises(ImpossiblePlan, match="duration: 5"):
+    with pytest.raises(ImpossiblePlan, match=r"duration: the minimum \(5 ns"):
         Pace(duration_min_ns=5, duration_max_ns=4)
     with pytest.raises(ImpossiblePlan, match="interval: 3 ns has no room"):
         Pace(interval_ns=3)

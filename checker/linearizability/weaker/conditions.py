@@ -81,7 +81,7 @@ class WeakerChecker:
             case Condition.BOUNDED_STALENESS if not self.timed:
                 return Inconclusive(
                     Cause.INCOMPLETE_EVIDENCE,
-                    "the history has no real times, so the staleness of its reads is unknown",
+                    "the history has no timestamps, so the staleness of its reads is unknown",
                 )
             case Condition.BOUNDED_STALENESS:
                 judge = fresher_than(Nanos(self.staleness_max_ns))

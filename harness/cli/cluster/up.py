@@ -211,8 +211,8 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
     lost = [node for node, has_run in ran.items() if not has_run]
     if lost and any(ran.values()) and not rebuild:
         raise BadInput(
-            f"{data}: the data of {', '.join(lost)} are missing, although other nodes have run:"
-            " --rebuild restores them from the others, 'hearsay cluster add' adds new nodes"
+            f"{data}: the data of {', '.join(lost)} are missing, although other nodes have data."
+            " To restore lost data, use --rebuild; to add a new node, use 'hearsay cluster add'"
         )
     if rebuild and not any(ran.values()):
         raise BadInput(

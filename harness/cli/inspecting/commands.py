@@ -339,15 +339,19 @@ def runs(
     since: Annotated[
         str | None,
         typer.Option(
-            help="List only runs that began at this time or later: 2026-11-28, 2026-11-28T10, or "
-            "12h or 7d ago."
+            help="List only runs that began at this time or later. Give a UTC time (2026-11-28, "
+            "2026-11-28T10:15) or an age (12h, 7d)."
         ),
     ] = None,
     until: Annotated[
-        str | None, typer.Option(help="List only runs that began at this time or earlier.")
+        str | None,
+        typer.Option(
+            help="List only runs that began at this time or earlier; same format as --since."
+        ),
     ] = None,
     campaign: Annotated[
-        str | None, typer.Option(help="List only runs of this campaign: nightly/20261128T021700Z.")
+        str | None,
+        typer.Option(help="List only runs of this campaign, such as nightly/20261128T021700Z."),
     ] = None,
     text: Annotated[
         str | None,

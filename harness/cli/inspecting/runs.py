@@ -203,12 +203,13 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
     for verdict in ("inconclusive", "invalid"):
         if spared[verdict] and which.verdict is None:
             print(
-                f"To delete {verdict} runs ({spared[verdict]}), add --keep 0 --verdict {verdict}."
+                f"Kept {counted(spared[verdict], f'{verdict} run')}. To delete such runs, add"
+                f" --keep 0 --verdict {verdict}."
             )
     if spared[NOT_JUDGED]:
         print(
-            f"Runs that were not judged ({spared[NOT_JUDGED]}) may be under way; --prune deletes"
-            " them only after their files have not changed for a day."
+            f"Kept {counted(spared[NOT_JUDGED], 'run')} without a verdict. Such runs may still be"
+            " running, so --prune deletes them only after a day without changes."
         )
     return ExitCode.VALID
 

@@ -34,7 +34,7 @@ def run(
         str,
         typer.Option(
             help="Strategy that chooses the seeds for --repeat: random (consecutive seeds);"
-            " coverage (prefers kinds of faults that are untried or led earlier runs to rare"
+            " coverage (prefers untried kinds of faults, and kinds that have led to rare"
             " states).",
             autocompletion=one_of("harness.exploration.live_explorers:LIVE_EXPLORERS"),
         ),
@@ -85,7 +85,7 @@ def simulate(
     seeds: Annotated[
         str,
         typer.Option(
-            help="Range of seeds, A..B, or one seed; each seed chooses the options you omit."
+            help="Range of seeds, A..B, or one seed. Options that you omit vary with the seed."
         ),
     ] = "0..99",
     jobs: JobsOption = 0,
@@ -147,9 +147,7 @@ def zoo(
     ] = 20.0,
     live: Annotated[
         bool,
-        typer.Option(
-            "--live", help="Hunt in live clusters, with at most --hunts runs for each bug."
-        ),
+        typer.Option("--live", help="Hunt in live clusters; --hunts then limits the runs per bug."),
     ] = False,
     store: StoreOption = STORE,
 ) -> None:
@@ -189,7 +187,7 @@ def explore(
     crashes: Annotated[
         int,
         typer.Option(
-            help="Check at every step that a crash would lose no written data (0 turns this off)."
+            help="Check at every step that a crash would lose no written data: 1 (on) or 0 (off)."
         ),
     ] = 1,
     bug: Annotated[

@@ -107,7 +107,7 @@ def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
         note = f"complete search: {seen}; all states reached within {explored.steps} steps"
         return Valid(Observations(used=explored.states, what="states"), note)
     cause = Cause.MEMORY_LIMIT if is_full else Cause.TIME_LIMIT
-    return Inconclusive(cause, f"complete only up to {counted(explored.steps, 'step')}: {seen}")
+    return Inconclusive(cause, f"search complete only to depth {explored.steps}; it saw {seen}")
 
 
 def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:

@@ -39,7 +39,7 @@ def try_futures(
     Return the worst exit code of all futures.
     """
     if until_s is None:
-        raise BadInput("--then: needs --until, the time from which the run goes on differently")
+        raise BadInput("--then: needs --until SECONDS, to say how much of the run to replay first")
     console, tally = Terminal(), SeedTotals()
     run = RunStore(store).find(name)
     plan = _plan(run, until_s, console)

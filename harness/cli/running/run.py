@@ -89,7 +89,10 @@ def make_runs(
             if made.is_cut_short:
                 break
         if open_report and report is not None and report.is_file() and not _opened(report):
-            console.print("--open: no browser was found; set BROWSER to one", style="yellow")
+            console.print(
+                "--open: no browser was found; set $BROWSER to your browser's command",
+                style="yellow",
+            )
         if not quiet:
             warn_if_large(store, console)
     finally:

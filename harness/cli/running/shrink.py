@@ -123,7 +123,9 @@ def _failing(
             return None
         found = failures_in(simulate(plan).verdicts(judging()))
         if failures := tuple(failure for failure in found if failure in wanted):
-            console.print(f"similar simulated run {number + 1:,} fails in the same way")
+            console.print(
+                f"found a simulated run that fails in the same way (attempt {number + 1:,})"
+            )
             return plan, failures
     return None
 
@@ -132,7 +134,7 @@ def _wanted(
     found: tuple[Failure, ...], anomaly: str | None, run: RunDirectory
 ) -> tuple[Failure, ...]:
     if not found:
-        raise BadInput(f"{run.path}: the run is not invalid, so there is nothing to shrink")
+        raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
     if anomaly is None:
         return found
     chosen = tuple(failure for failure in found if str(failure) == anomaly)
@@ -142,14 +144,11 @@ def _wanted(
 
 
 def _search(shrinking: Shrinking) -> str:
-    """Run the shrinker; return how it ended: "done", "budget spent" or "interrupted".
-
-    The budget is given by the options ``--seconds`` and ``--runs``.
-    """
+    """Run the shrinker; return a phrase that tells the user why it stopped."""
     try:
         shrinking.search()
     except Spent:
-        return "budget spent"
+        return "reached the --seconds or --runs limit"
     except KeyboardInterrupt:
         return "interrupted"
     return "done"

@@ -206,10 +206,8 @@ def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[st
     for row in rows:
         if row.bug == CORRECT:
             runs = sum(one.runs for one in row.hunts)
-            quiet = (
-                "no false alarm" if not row.caught else f"WRONGLY ACCUSED of {'; '.join(row.found)}"
-            )
-            console.print(f"correct nodes: {quiet} in {counted(runs, 'run')}")
+            quiet = f"FALSE ALARM ({'; '.join(row.found)})" if row.caught else "no false alarm"
+            console.print(f"{counted(runs, 'run')} without a deliberate bug: {quiet}")
         elif row.disappoints:
             console.print(
                 f"{row.bug} was missed, although random search usually finds it", style="red"

@@ -138,7 +138,9 @@ class MaelstromHost:
                 receiver = json.loads(line)["dest"]
             except (ValueError, LookupError, TypeError):
                 said = line[:200].decode(errors="replace").strip()
-                raise NodeFailed(f"it printed a line that is not a message: {said}") from None
+                raise NodeFailed(
+                    f"stdout has a line that is not a Maelstrom message: {said}"
+                ) from None
             if receiver == HARNESS:
                 self._answered.set()
             elif receiver == self._plan.name:

@@ -191,6 +191,6 @@ def _outcome_in(answer: object, call: Call) -> Outcome:
             if is_text or (isinstance(scalar, float) and scalar.is_integer()):
                 # Clients write only integers: "5" or 5.0 would look like a value that nobody wrote.
                 raise TypeError(
-                    f"{answer!r} has a number that is not an int: convert it, as in int({scalar!r})"
+                    f"{answer!r} contains {scalar!r}, which must be an int: use int({scalar!r})"
                 )
     return outcome

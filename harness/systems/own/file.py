@@ -129,7 +129,10 @@ def _require_complete(system: System) -> None:
     name = type(system).__name__
     written = {method for method in _METHODS if overrides(system, method)}
     if len(written & {"command", "address"}) != 1:
-        raise BadInput(f"--system: {name} needs command(), or else address() if it runs elsewhere")
+        raise BadInput(
+            f"--system: {name} needs exactly one of these methods: command() if Hearsay starts"
+            " the nodes, or address() if they run elsewhere"
+        )
     if {"command", "start"} <= written:
         raise BadInput(
             f"--system: {name} has command() and start(); only one of them can start nodes"

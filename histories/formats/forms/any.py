@@ -43,7 +43,9 @@ class AnyForm:
         return next((form for form in suited if _can_read(form, calls)), suited[1])
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        raise AssertionError("this form cannot read; use the one that suited_to() returns")
+        raise AssertionError(
+            "AnyForm only chooses a form; call read() on the result of suited_to()"
+        )
 
 
 def _can_read(form: Form, calls: Iterable[HistoryEntry]) -> bool:

@@ -66,6 +66,6 @@ class Banks(Objects):
             case "transfer", {"from": source, "to": target, "amount": amount}:
                 return Transfer(key, in_words(source), in_words(target), integer(amount, asked))
             case "transfer", _:
-                raise Unreadable("a transfer needs {:from :to :amount}", asked)
+                raise Unreadable("a transfer needs a map with :from, :to and :amount", asked)
             case _:
                 raise self.unknown(asked)

@@ -90,8 +90,8 @@ class Queues(Objects):
             return
         if answered is None or answered.type == "info":
             raise Unreadable(
-                "a drain of unknown outcome may have taken any element from the queue,"
-                " so no check is possible",
+                "the queue cannot be checked: this drain has an unknown outcome,"
+                " so it may have removed any element",
                 asked,
                 "f",
             )

@@ -2,7 +2,7 @@
 
 Integers and strings are written alike in EDN and in JSON.  So only the pieces between them are
 translated to JSON, and a decoder in C reads the result.  Here is an EDN text, the same text with
-bars around the parts that are not translated, and the JSON:
+bars around the integers, and the JSON.  The space between two integers just becomes a comma:
 
     {:type :ok, :value [[:r 7 [1 2]]]}
     {:type :ok, :value [[:r |7| [|1 2|]]]}

@@ -338,7 +338,7 @@ MUTANTS = (
     Mutant(
         name="forgets-vote",
         ids=("M11",),
-        summary="A node forgets its term and vote in a crash.",
+        summary="A node forgets its term and its vote when it crashes.",
         breaks=("election safety", "durability"),
         needs=(
             Need.CRASH,

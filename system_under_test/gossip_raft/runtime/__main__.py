@@ -99,13 +99,13 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--rebuild",
         action="store_true",
-        help="fetch this node's data from the other nodes if they are lost or damaged",
+        help="restore this node's lost or damaged data from the other nodes",
     )
     parser.add_argument(
         "--faults",
         type=conditions_of,
         metavar="JSON",
-        help="for tests: start with the given clock and disk faults; read more on standard input",
+        help="for tests: initial clock and disk faults; send later changes to standard input",
     )
     parser.add_argument("--parent", type=int, metavar="PID", help=PARENT_HELP)
     return parser

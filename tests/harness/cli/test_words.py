@@ -45,7 +45,7 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
 def test_a_screen_says_which_rule_was_broken_when_and_where() -> None:
     found = replace(anomaly("commit rule"), at=1_348_023_000, nodes=("n0", "n3"))
     (line,) = screen({"raft": Invalid((found,))})
-    assert line.startswith("  Rule broken at 1.348 s on n0, n3: a leader commits an entry only")
+    assert line.startswith("  Rule broken at 1.348 s on n0, n3: a leader may commit an entry only")
 
 
 @pytest.mark.parametrize(("width", "rows_max"), [(120, 17), (80, 17), (80, 10)])

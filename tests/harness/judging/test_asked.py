@@ -74,7 +74,7 @@ def test_what_the_user_asks_overrules_the_promise() -> None:
     [
         ("register", "serializable", "says nothing about single objects; try --workload mini"),
         ("append", "regular", "says nothing about transactions; try --workload register"),
-        ("append", "fast", "it promises 'fast', which is none of linearizable, sequential"),
+        ("append", "fast", "'fast', which is not a known guarantee; use one of linearizable"),
     ],
 )
 def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, said: str) -> None:

@@ -230,7 +230,7 @@ def test_what_broke_first_comes_first() -> None:
 
 def test_an_anomaly_says_its_rule_its_moment_and_its_nodes() -> None:
     page = render(invalid_report())
-    assert "<dt>broken rule</dt><dd>At most one leader can be elected in a term." in page
+    assert "<dt>broken rule</dt><dd>A term must have at most one leader." in page
     assert "<dt>moment</dt><dd>18.901 s</dd>" in page
     assert "<dt>nodes</dt><dd>n0, n2, n1</dd>" in page
     assert page.count('data-anomaly="') == 2

@@ -34,14 +34,14 @@ def build_library(directory: Path) -> Path:
     library = directory.resolve() / LIBRARY
     if {" ", ":"} & set(str(library)):  # LD_PRELOAD splits at these, and has no escape for them.
         raise BadInput(
-            "--store: disk faults preload a library from the run store, and its path must have"
-            f" no space or colon: {library}; choose another directory"
+            "--store: choose a path with no space or colon; otherwise LD_PRELOAD cannot load"
+            f" the library that injects disk faults ({library})"
         )
     compiler = shutil.which("cc")
     if compiler is None:
         raise BadInput(
-            "--faults: Hearsay compiles a small library that disturbs the disks of your own system;"
-            " that needs a C compiler (apt install gcc libc6-dev)"
+            "--faults: disk faults on your own system need a C compiler, and cc is not installed"
+            " (apt install gcc libc6-dev)"
         )
     directory.mkdir(parents=True, exist_ok=True)
     sources = map(str, SOURCES)

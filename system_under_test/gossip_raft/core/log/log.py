@@ -152,7 +152,10 @@ class Log:
             InvariantViolation: ``keep`` is before the base, in the compacted part of the log.
         """
         if keep < self.base.index:
-            raise InvariantViolation(f"cannot truncate to {keep}, below the base {self.base}")
+            raise InvariantViolation(
+                f"cannot truncate the log after entry {keep}: it is already compacted up to entry"
+                f" {self.base.index}"
+            )
         del self._entries[keep - self.base.index :]
         del self._positions[keep - self.base.index + 1 :]
         del self._bytes[keep - self.base.index + 1 :]

@@ -339,7 +339,7 @@ def decode_entry(entry: wire.Entry) -> Entry:
     commands: tuple[LogCommand, ...] = tuple(map(decode_command, entry.commands))
     if entry.HasField("membership"):
         if commands or entry.HasField("session"):
-            raise CodecError("an entry with a membership cannot have commands or a session")
+            raise CodecError("a membership-change entry cannot have commands or a session")
         commands = (SetMembership(decode_membership(entry.membership)),)
     return Entry(
         Term(entry.term),

@@ -252,7 +252,9 @@ class GrpcNetwork:
         body = message.body
         if isinstance(body, AddServer) and not self._may_call(body.address):
             wanted = f"on {LOOPBACK}" if self._security is None else "of the form host:port"
-            raise CodecError(f"the address of {body.node}, {body.address!r}, is not {wanted}")
+            raise CodecError(
+                f"cannot add {body.node}: its address {body.address!r} is not {wanted}"
+            )
 
     def _deliver(self, message: Message, call: Call) -> None:
         """Hand ``message`` to the node, whose reply will answer ``call``.

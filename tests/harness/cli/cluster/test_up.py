@@ -128,7 +128,8 @@ def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> 
     again = ("cluster", "up", "--gateway-port", "0", "--data", tmp_path)
     done = hearsay(*again)
     assert done.returncode == 2, done
-    assert "the data of n1 are missing, although other nodes have run: --rebuild" in done.stderr
+    assert "the data of n1 are missing, although other nodes have data" in done.stderr
+    assert "use --rebuild" in done.stderr
     assert not (tmp_path / "n1").exists()
     with cluster_up(tmp_path, "--rebuild") as (_, url):
         assert httpx.post(f"{url}/put_all", json=[{"a": 2}], timeout=TIMEOUT_S).status_code == 200

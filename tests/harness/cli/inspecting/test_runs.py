@@ -48,9 +48,9 @@ def test_runs_are_listed_oldest_first_and_filtered(store: Path) -> None:
 def test_pruning_says_how_to_delete_what_it_spares(store: Path) -> None:
     said = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
     assert "Deleted 1 run" in said
-    assert "To delete invalid runs (1), add --keep 0 --verdict invalid." in said
+    assert "Kept 1 invalid run. To delete such runs, add --keep 0 --verdict invalid." in said
     assert "inconclusive" not in said
-    assert "Runs that were not judged (1) may be under way" in said
+    assert "Kept 1 run without a verdict. Such runs may still be running" in said
 
 
 def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: Path) -> None:

@@ -23,9 +23,11 @@ def test_correct_nodes_are_valid_if_the_search_is_complete(
 
 def test_a_search_without_time_or_room_is_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
     assert run_explore(replace(TINY, states=1)) is ExitCode.INCONCLUSIVE
-    assert "memory limit: complete only up to 0 steps: 1 states" in capsys.readouterr().out
+    assert (
+        "memory limit: search complete only to depth 0; it saw 1 states" in capsys.readouterr().out
+    )
     assert run_explore(replace(TINY, time=1e-9)) is ExitCode.INCONCLUSIVE
-    assert "time limit: complete only up to 0 steps" in capsys.readouterr().out
+    assert "time limit: search complete only to depth 0" in capsys.readouterr().out
 
 
 def test_a_violation_comes_with_a_command_that_shows_it_again(

@@ -103,7 +103,7 @@ async def test_each_run_has_services_of_its_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("does", "said"),
     [
-        ("print('hello', flush=True); input()", "it printed a line that is not a message: hello"),
+        ("print('hello', flush=True); input()", "is not a Maelstrom message: hello"),
         ("import sys; sys.exit('no quorum today')", "no quorum today"),
     ],
 )

@@ -39,8 +39,8 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
 @pytest.mark.parametrize(
     ("members", "said"),
     [
-        ({}, "Store needs command(), or else address()"),
-        ({"command": method, "address": method}, "Store needs command(), or else address()"),
+        ({}, "Store needs exactly one of these methods"),
+        ({"command": method, "address": method}, "Store needs exactly one of these methods"),
         ({"command": method, "start": method}, "only one of them can start nodes"),
         ({"address": method, "pause": method}, "has pause(), and needs resume(), too"),
         ({"command": method, "ports": "client"}, "Store.ports is 'client', not a tuple"),
@@ -50,7 +50,7 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
         ({"command": method, "refusals": KeyError}, "a tuple of one element needs a comma"),
         ({"command": method, "files": ("../x",)}, "relative to the node's directory"),
         ({"command": method, "log_alarms": ("(",)}, "log_alarms: '(' is not a regular expression"),
-        ({"command": method, "promises": "much"}, "it promises 'much', which is none of"),
+        ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
     ],
 )
 def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> None:

@@ -212,9 +212,9 @@ async def test_plain_clients_have_a_thread_each_and_block_nobody() -> None:
         (Ok((1j,)), "is not Ok(...)"),  # type: ignore[arg-type]
         (Ok("text"), "is not Ok(...)"),  # type: ignore[arg-type]
         (Ok((b"1",)), "got `bytes`"),  # type: ignore[arg-type]
-        (Ok((Decimal(12),)), "as in int(12.0)"),  # type: ignore[arg-type]
-        (Ok(("12",)), "as in int('12')"),
-        (Ok(((3, "12"),)), "as in int('12')"),
+        (Ok((Decimal(12),)), "use int(12.0)"),  # type: ignore[arg-type]
+        (Ok(("12",)), "use int('12')"),
+        (Ok(((3, "12"),)), "use int('12')"),
     ],
 )
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(

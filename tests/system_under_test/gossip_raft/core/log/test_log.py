@@ -81,7 +81,7 @@ def test_a_compacted_log_behaves_like_the_whole_one_from_its_base_on(
         assert log.batch_after(index, 5, 100) == whole.batch_after(index, 5, 100)
         assert log.bytes_between(base, index) == whole.bytes_between(base, index)
     if base:
-        with pytest.raises(InvariantViolation, match="below the base"):
+        with pytest.raises(InvariantViolation, match="already compacted"):
             log.truncate(LogIndex(base - 1))
 
 
