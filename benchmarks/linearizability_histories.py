@@ -209,10 +209,11 @@ def lists(ops: int, keys: int) -> Run:
 
 
 def list_lengths(ops: int) -> tuple[Run, Int64s]:
-    """Make appends and reads of one list, and keep only the length of each list that was read.
+    """Generate a history of appends and reads on one list, with read results stored as lengths.
 
-    Return the history, without the results of its reads, and an array with one number per op: the
-    length that a read saw, or the index of an appended element (``NO_VALUE`` if no read saw it).
+    Return the history, whose reads have no results, and an array with one number per op. For a
+    read, this is the length of the list. For an append, it is the element's position in the list,
+    or ``NO_VALUE`` if no read saw the element.
     """
     rng = np.random.default_rng(7)
     run = Run.of(ops, rng)

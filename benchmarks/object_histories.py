@@ -39,7 +39,10 @@ class Fault(Enum):
     MADE_UP = "made up"
     """A read returns a value that nobody wrote."""
     STALE = "stale"
-    """A read near the end returns a stale value, written only once, in mid-history."""
+    """One of the last reads returns a value that was overwritten long ago.
+
+    That value is written just once, halfway through the history.
+    """
     MIXED_UP = "mixed up"
     """Three ops get the answers of random other ops; the history may or may not be valid."""
     WORN_OUT = "worn out"

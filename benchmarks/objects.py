@@ -45,7 +45,7 @@ class Turn:
         return self.number if self.values is None else self.rng.randrange(self.values)
 
     def old_value(self) -> int:
-        """Return a value that an earlier call may have written, such as a cas could expect."""
+        """Pick a value for a cas to expect: one that an earlier call may have written."""
         return self.number // 2 if self.values is None else self.rng.randrange(self.values)
 
 

@@ -48,10 +48,10 @@ LEAVES_SCARS: Final = kinds_that(Effect.FORGETS | Effect.CHANGES_MEMBERS)
 TURNS_CLOCKS_BACK: Final = kinds_that(Effect.TURNS_CLOCK_BACK)
 """Faults that may set a clock back, which delays timers: availability is not checked afterwards."""
 DOING_MAX: Final = 10_000_000_000
-"""The time assumed for injecting a fault that changes nodes permanently, in nanoseconds.
+"""The time allowed for damaging a node's data or changing the membership, in nanoseconds.
 
-The journal records such a fault only once its injection has finished. So an outage is excused up to
-this long before the recorded time.
+Such a fault can cause an outage while it is being injected, but the journal records it only
+afterwards. So availability is not checked for this long before the recorded time.
 """
 
 WAITS_MIN: Final = 5
@@ -224,7 +224,11 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
 
 
 def _kind(fault: FaultBegan) -> str:
-    """Return ``fault.kind``, renamed if an "isolate" fault degrades links but does not cut them."""
+    """Return ``fault.kind``, but keep "isolate" for faults that really cut links.
+
+    An "isolate" fault that only degrades links, say by slowing them, gets a descriptive name
+    instead. That name matches no known kind, so the rules for isolated nodes do not apply to it.
+    """
     # The detail reads "how the nodes were chosen; slow 50 ms: n0 <-> n1", or names links only.
     links = fault.detail.rpartition("; ")[2]
     is_else = fault.kind == "isolate" and ": " in links
@@ -256,10 +260,10 @@ class _Life:
         self.commits: list[tuple[int, int]] = []
         """(time, index) of each commit point, in the order of the trace."""
         self.waits: list[tuple[int, int]] = []
-        """(since, until) of each election time-out that the node waited out in full.
+        """The (start, end) times of the node's waits for its election timer to fire.
 
-        A wait begins when the node first boots or becomes a candidate, and ends at its next
-        pre-vote.
+        A wait starts when the node first boots or becomes a candidate, and ends when it begins a
+        pre-vote. Interrupted waits are left out.
         """
         self.asked: list[tuple[int, int]] = []
         """(time, term) of each campaign that skipped the pre-vote, as in a leadership transfer."""

@@ -112,8 +112,8 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
 UNTESTED: Final = frozenset({"linearizable", "sequential"})
 """The consistency models that the transaction checker never reports as satisfied.
 
-They are about single objects. The checker knows no anomaly that violates only them and no weaker
-model, so it cannot test them.
+They are about single objects, and the checker has no test specific to them. It can rule them out
+only by finding that a weaker model is violated.
 """
 
 _EVERY: Final = (

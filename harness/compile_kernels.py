@@ -33,9 +33,10 @@ SKEWED: Final = 20_000
 """The length of a sample history: enough transactions for the checker to use compiled kernels."""
 
 BLIND: Final = 100
-"""The number of writing transactions in the sample histories that leave the order of writes open.
+"""The number of writes in each sample history that makes the checker search for their order.
 
-Checking these samples compiles the kernels that search for an order.
+The writes are *blind*: a transaction need not read a key before writing it, so their order is
+unknown. Checking these samples compiles the kernels of that search.
 """
 
 CONCURRENT: Final = 16

@@ -35,8 +35,8 @@ def spread(
 class Crew(Generic[Item, Result]):
     """A pool of ``jobs`` worker processes that apply the same function to items.
 
-    If ``jobs`` is 1 and ``lost`` is ``None``, the work is done in the calling process. The workers
-    are killed when the ``with`` block ends or the calling process dies.
+    The workers are killed when the ``with`` block ends or the calling process dies. A crew with
+    ``jobs=1`` works in the calling process, unless it is given a callback for dead workers.
     """
 
     def __init__(

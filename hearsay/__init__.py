@@ -3,14 +3,14 @@
 * ``System``, ``Node`` and ``Client`` describe the system: start with ``help(hearsay.System)``.
 * ``Read``, ``Write``, ``CompareAndSet`` ... are the calls (``Call``) that your client is given.
 * ``Ok``, ``Failed`` and ``Indeterminate`` are the outcomes (``Outcome``) that it returns.
-* ``in_steps`` makes a call out of steps (``Step``), each a read or a write: for databases.
+* ``in_steps`` helps a database client execute a call as single reads and writes (``Step``).
 * ``find_program`` finds a database's server, or says which package has it.
 * ``MaelstromNetwork`` and ``MaelstromClient`` connect nodes that speak Maelstrom's protocol.
 * ``History`` and ``Op`` are operations that happened, which tests can build.
 * ``check`` raises ``AssertionError`` with the evidence unless a history, or its file, is valid.
 
-Each name is imported when it is first used, so that a pytest session that does not need Hearsay
-is not slowed down by its plugin.
+Each name is imported on first use, so that Hearsay's pytest plugin does not slow down unrelated
+test sessions.
 """
 
 from __future__ import annotations

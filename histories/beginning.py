@@ -45,7 +45,7 @@ from hearsay.histories.values import identity
 
 _START: Final = Nanos(0)
 _VERSIONS_MAX: Final = 100_000
-"""The highest version that a key may start with: reaching version n adds n puts to the history."""
+"""The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
 
 
 def with_beginning(
@@ -191,10 +191,10 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
 
 
 def tells_only_beginning(history: History) -> bool:
-    """Return whether all observations (at least one) are used up by inferring initial values.
+    """Return whether the history has observations, but they only reveal initial values.
 
-    ``first_seen`` infers an object's initial value from its first observation, so that observation
-    cannot be wrong. If there are no others, checking the history would prove nothing.
+    Suppose that each key is read just once, before any write. ``first_seen`` takes each answer as
+    that key's initial value, so no answer can be wrong, and a check would prove nothing.
     """
     contents = first_seen(history)
     answered = [op for op in history.ops if observes(op.call, op.outcome)]
@@ -234,18 +234,17 @@ class _Sum:
 
 @dataclass(slots=True)
 class _Seen:
-    """The evidence about each object's initial contents, from the operations up to some moment.
+    """Infers the initial value of each key from calls and answers, given to it in time order.
 
     Attributes:
-        untouched: If true, use only answers from before the first call that changes the object.
-        contents: The initial value of each key seen so far; ``None`` if the answers do not show it.
-        put: The values that calls have put into each object.
-        texts: The keys that received an append. For these, the attribute ``put`` holds the appended
-            pieces, not whole values.
+        untouched: A setting: if true, ignore a key's answers once a call has tried to change it.
+        contents: The result: each key's initial value, or ``None`` if the answers do not show it.
+        put: The values that calls have written to each key so far; for an append, the piece added.
+        texts: The keys that received an append.
         versioned: The keys for which a read returns a value with its version.
         sums: The increments of each counter.
-        certain: Maps (index of a read, key) to the sum of the increments that had completed when
-            the read began.
+        certain: The increments that a read of a counter must include, because they had completed
+            when it began. Maps (index of the read, key) to their sum.
     """
 
     untouched: bool
@@ -257,7 +256,7 @@ class _Seen:
     certain: dict[tuple[int, str], int] = field(default_factory=dict)
 
     def called(self, op: int, call: Call | Micro) -> None:
-        """Record that ``call`` was invoked, so later answers may show what it writes."""
+        """Record an invocation, so that a value it writes is not mistaken for an initial value."""
         match call:
             case Write(value=value) | CompareAndSet(replacement=value):
                 self._put(call.key, value)

@@ -43,9 +43,12 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
 class Put(Struct, frozen=True, gc=False, tag_field="f", tag="put"):
     """A call that sets ``key`` to ``value`` if the key's current version is ``version``.
 
-    A successful put increments the version; an absent key has version 0. The call returns whether
-    the versions matched, or no value if the client cannot tell. Either way, the put cannot take
-    effect after it has returned. A ``Read`` of such a key returns its value and its version.
+    A successful put increments the version; an absent key has version 0. A ``Read`` of such a key
+    returns its value and its version.
+
+    The call returns whether the versions matched. An ``Ok`` without a value means that the put is
+    over, but the client does not know if they matched. Unlike an indeterminate put, it cannot take
+    effect later.
     """
 
     key: str
@@ -169,8 +172,8 @@ Micro: TypeAlias = Read | Write | Append | Send | Poll
 class Txn(Struct, frozen=True, gc=False, tag_field="f", tag="txn"):
     """A call that executes several steps atomically and in order.
 
-    ``micro`` lists the steps, each with a key of its own. ``key`` is only a label for the store as
-    a whole. The call returns one value for each ``Read``, ``Send`` and ``Poll``, in order.
+    ``micro`` lists the steps, such as "read x, write y". The call returns one value for each
+    ``Read``, ``Send`` and ``Poll``, in order. ``Txn.key`` is just a label for the whole store.
     """
 
     key: str

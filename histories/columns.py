@@ -242,7 +242,10 @@ def number_of_call(call: Call) -> int:
 
 
 def arguments(call: Call) -> tuple[Value, ...]:
-    """Return the call's values for ``Columns.argument`` and ``.expected``, as far as it has any."""
+    """Return zero, one or two arguments of ``call``: none for a read, (new, old) for a cas.
+
+    The first is stored in ``Columns.argument``, the second in ``Columns.expected``.
+    """
     match call:
         case Read() | Dequeue() | GenerateId() | Transfer() | Txn():
             return ()

@@ -63,11 +63,10 @@ Clock: TypeAlias = Callable[[Nanos], str]
 
 _COUNTED_MAX: Final = 10_000
 _COUNTED_MAX_PER_OP: Final = 20
-"""A generous bound on the events per operation, used to guess whether times are real.
+"""A threshold for guessing whether a history's times are nanoseconds or just 0, 1, 2, ...
 
-A file without times numbers its events instead, about two for each operation. So the times of n
-operations count as event numbers if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``. Real
-times, in nanoseconds, are far larger.
+We make up the latter for a file without timestamps. The times of n operations are taken to be made
+up if all are below ``_COUNTED_MAX + n * _COUNTED_MAX_PER_OP``.
 """
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")

@@ -1,8 +1,8 @@
 """The kinds of faults that users can ask for by name, such as "partition" or "kill".
 
 Each kind stands for a list of *variants*. A variant is a single fault, such as "isolate the
-leader", or a ``FaultSeries``. The variant aimed at the leader comes first. Users can also ask for
-just one sort of fault from a kind: "bridge" instead of "partition".
+leader", or a ``FaultSeries``. The variant aimed at the leader comes first. A narrower name selects
+only some variants: "bridge" selects the variants of "partition" that are bridges.
 """
 
 from __future__ import annotations
@@ -513,9 +513,9 @@ _SOME: Final = tuple(NodeId(f"n{number}") for number in range(5))
 ANY_SYSTEM: Final = suffered_by((Killable, Terminable, Pausable, Partitionable))
 """The fault kinds that work on any system, because Unix signals and proxies are all they need."""
 ANY_CLOCK: Final = suffered_by((Skewable,))
-"""The further fault kinds that work on any system whose clocks libfaketime can control."""
+"""The fault kinds that act on clocks.  They work on any system that libfaketime can control."""
 ANY_LINES: Final = ("weather",)
-"""The further fault kinds that work on any system whose nodes send one message per line of text.
+"""The fault kinds that work on any system whose nodes send one message per line of text.
 
 "weather" loses, repeats and reorders single messages, so a proxy must know where each one ends.
 """

@@ -71,10 +71,10 @@ class Outage:
         return self._within_minority(chosen, scene) if fault.silences and not asked else chosen
 
     def lost_majority(self, nodes: Iterable[NodeId], scene: Scene) -> str:
-        """Return a note for the journal if overlapping faults cost the majority, else "".
+        """Return a note for the journal if a new fault on ``nodes`` leaves no working majority.
 
-        ``nodes`` are about to be hit. The note names the members that earlier faults have put out
-        of action. If there are none, no faults overlap, so there is no note.
+        The note names the members that earlier faults have already put out of action. Return "" if
+        a majority remains, or if the new fault is the only one that puts members out of action.
         """
         before = self.silent - self.removed
         after = before.union(nodes) - self.removed

@@ -17,7 +17,7 @@ from grpc_tools import protoc
 PROTOS: Final = Path(__file__).parent
 GENERATED: Final = PROTOS / "generated"
 PACKAGE: Final = "hearsay/protos/generated"
-"""The folder in which protoc is told the .proto files lie; it becomes the modules' import path."""
+"""The import path of the generated modules.  protoc gets it as an alias for ``PROTOS``."""
 
 
 class GenerationError(Exception):

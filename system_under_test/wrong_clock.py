@@ -18,8 +18,8 @@ class WrongClock:
        fast, or too slow if that is negative.
     2. It can be set forward and back. When it is set back, its reading stands still until it has
        waited out the difference, so the reading never decreases.
-    3. A ``Strobing`` makes it jump back and forth periodically. The caller must call ``flip`` after
-       every period, with the very object that it imposed, not an equal one.
+    3. A ``Strobing`` condition sets it forward and back in turn, as in 2. The clock has no timer:
+       after ``impose(strobing, ...)``, call ``flip`` once per period with that same instance.
     """
 
     __slots__ = ("_ahead", "_conditions", "_drift_ppm", "_offset", "_rate_ppm", "_shown", "_since")

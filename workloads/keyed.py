@@ -200,8 +200,8 @@ def read_recent(calls: Iterable[Call], keys_max: int) -> Generator:
 def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
     """Return a read of each of the last ``keys_max`` keys in ``calls``, latest first.
 
-    A transaction's key may stand for a group, such as k0 for k0.0 and k0.1. The read is then a
-    transaction that reads every member of the group used in ``calls``.
+    Transactions are filed under a group key. If those under k0 touched k0.0 and k0.1, the "read of
+    k0" is one transaction that reads both k0.0 and k0.1.
     """
     used: dict[str, set[str]] = {}
     for call in reversed(tuple(calls)):
@@ -226,12 +226,12 @@ class KeyedWorkload(Generic[Chosen]):
 
     Attributes:
         call: Makes the next call on a key: a ``MakeCall`` with the options as first argument.
-        objects: The form in which other tools write the histories of such objects.
+        objects: The form for reading and writing this workload's histories in other tools' files.
         judges: The checkers, in addition to ``VacuityChecker``.
-        eventual: The checkers that replace ``judges`` if the objects are only eventually
-            consistent.
+        eventual: The checkers that replace ``judges`` when testing for eventual consistency.
         around: Wraps the main generator, for example to add a release after each lock acquisition.
-        last: Builds the generator of final reads from (latest calls, most keys to read).
+        last: Builds the generator of final reads. Its arguments are the run's latest calls and
+            the maximum number of keys to read.
         reads: The consistency that reads ask for.
         observed_min: The run is inconclusive if it has fewer observations than this.
         acknowledged_min: The run is inconclusive if fewer operations than this are answered.
@@ -297,7 +297,10 @@ def _fresh(number: int) -> Key:
 
 
 def _observed(completion: Completion, key: Key) -> Scalar:
-    """Return the new ``Key.observed`` of ``key``, given what ``completion`` has revealed."""
+    """Return the latest known value of ``key``, taking ``completion`` into account.
+
+    For a versioned register this is a version, and for a log an offset.
+    """
     outcome = completion.outcome
     if not isinstance(outcome, Ok):
         return key.observed

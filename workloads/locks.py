@@ -111,7 +111,7 @@ def _call(options: LockOptions, key: Key, process: ProcessId, number: int) -> Ca
 
 
 def _one_more(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of the final phase: one acquisition of a lock that was never used."""
+    """Return a generator that acquires one fresh lock. Locks have no read for the final phase."""
     del calls, keys_max
     return Sequence((Acquire("final", "final"),))
 

@@ -64,7 +64,11 @@ def _snapshot(group: str, registers: int) -> Txn:
 
 
 def read_groups(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker repeats the latest reads of whole register groups."""
+    """Return the final reads: every worker reads up to ``keys_max`` groups of registers.
+
+    It takes the groups that were most recently read in ``calls``, and reads each in one
+    transaction.
+    """
     whole = [c for c in calls if isinstance(c, Txn) and len(c.micro) > 1]
     latest = {call.key: call for call in reversed(whole)}
     return EachWorker(Sequence(tuple(latest.values())[:keys_max]))

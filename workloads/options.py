@@ -57,7 +57,7 @@ def option(default: Any, meaning: str, *, least: int = 0, most: int = NUMBER_MAX
 
 @lru_cache
 def options_of(value: Hashable) -> tuple[Option, ...]:
-    """Return an ``Option`` for each field of the dataclass ``value``, defaulting to that field."""
+    """Return an ``Option`` for each field of a dataclass; the field's value becomes its default."""
     return tuple(
         Option(
             name=_name(one.name),

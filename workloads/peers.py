@@ -63,8 +63,8 @@ PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
 )
 """Maps the name of another tool's test to our equivalent workload and its options.
 
-A name such as "set" is also the name of one of our workloads. Such an entry applies only to
-histories that another tool wrote.
+Some names, such as "set", are used both by Jepsen and by us. For a history from Jepsen, "set" means
+our workload with the options given here; for one of our own, these options are not used.
 """
 
 

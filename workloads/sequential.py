@@ -93,9 +93,11 @@ class Trails:
         return Invoke(process, Write(_register(trail.group, trail.written), 1)), after
 
     def update(self, completion: Completion) -> Generator:
-        """Move a worker on to the next register of its group once its write is acknowledged.
+        """Record a worker's progress when one of its writes completes.
 
-        After the group's last register, or a write that is not ok, the worker starts a new group.
+        Each worker writes its own group of registers, one by one. After an ok write it moves on to
+        the next register. After the last register, or any other outcome, it starts on a fresh
+        group.
         """
         if not isinstance(completion.call, Write):
             return self

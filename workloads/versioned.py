@@ -21,7 +21,10 @@ from hearsay.workloads.keyed import Key, KeyedWorkload, MixOptions, reads_and
 
 
 def _put(key: Key, number: int) -> Call:
-    """Return a put that expects the latest known version, or, one time in eight, the one before."""
+    """Return a conditional put that expects the key's version as the clients last saw it.
+
+    One time in eight, chosen by the random ``number``, it expects the version before that instead.
+    """
     known = key.observed if isinstance(key.observed, int) else 0
     late = number // 100 % 8 == 0
     return Put(key.name, key.unique, max(known - late, 0))

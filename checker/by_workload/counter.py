@@ -56,10 +56,10 @@ class CounterChecker:
 
 
 def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
-    """Return the answers of one counter that are to be checked.
+    """Select the answers to check from the history of one counter.
 
-    In a Hearsay run, that is only the last final read, as earlier reads may be stale. In an
-    imported history, it is every answer.
+    If the history marks where its final reads begin, as a Hearsay run does, select only the last of
+    them: the counter may lag until the system has settled. Without that mark, select every answer.
     """
     answers = list(_answers(part))
     tally.left_out["reads of several counters at once"] += sum(

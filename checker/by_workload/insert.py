@@ -1,9 +1,11 @@
 """Check that of several insert-if-absent transactions on a key, only one succeeds (Adya's G2).
 
+Each key is stored as two lists, called *cells*. A transaction reads both and appends to one. If it
+found both empty, its insert counts as successful. Two transactions that append to different cells
+have no write conflict, so a system that allows write skew may let both succeed.
+
 Jepsen's test of this anomaly judges the inserts only. This checker also checks that all
-transactions are serializable, including those that only read. Each key of the test is stored as
-several lists, called its *cells*. An inserting transaction reads all cells of a key, then appends
-to one of them.
+transactions are serializable, including those that only read.
 """
 
 from __future__ import annotations

@@ -259,7 +259,7 @@ class _Log:
                     yield self._anomaly("lost-write", ops, text)
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
-        """Report each send of a transaction whose offset is not above its process's last send.
+        """Check that a process's sends get increasing offsets; report those in ``act`` that do not.
 
         ``last`` has the offset and operation of each process's previous send, and is updated.
         """

@@ -212,9 +212,9 @@ class _Log:
     def lost_empty(self) -> Iterator[Anomaly]:
         """Report a loss if reads show too few empty (nil) entries.
 
-        Empty entries cannot be told apart, only counted. Take the latest append whose entries some
-        read saw. Reads must show at least as many empty entries as were acknowledged before that
-        append began.
+        Empty entries cannot be told apart, only counted. Suppose that 3 of them were acknowledged
+        before the append of "x" began, and a read saw "x". Then all reads together must show at
+        least 3 empty entries.
         """
         end = self._end
         read = [op for op, sent in self.appends if any(self.places.get(n, end) < end for n in sent)]

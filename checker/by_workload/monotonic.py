@@ -114,7 +114,10 @@ def _shrinking(key: str, seen: list[tuple[Op, _Number]]) -> Iterator[Anomaly]:
 
 
 def _cycle(together: Sequence[tuple[Op, dict[str, _Number]]]) -> list[Op]:
-    """Return a cycle of reads, each with a smaller value of some key than the next; [] if none.
+    """Return a cycle of reads that no order can explain if values only grow; [] if there is none.
+
+    For example, {x: 1, y: 2} must precede {x: 2, y: 1} because of x, but follow it because of y.
+    ``together`` has each read with the values that it saw, by key.
 
     For each key, the graph links the reads of one value to the reads of the next larger value.
     These edges go through an auxiliary node per value, which keeps the graph linear in size.

@@ -75,7 +75,11 @@ def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
 
 
 def _changed(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) -> str | None:
-    """Return a key for which any two reads, in any groups, saw different values; else None."""
+    """Return a key that was read with two different values, or None if there is no such key.
+
+    ``groups`` has lists of reads, each read as (its values by key, its op). The grouping is
+    ignored.
+    """
     values: dict[str, Value] = {}
     for group in groups:
         for present, _ in group:
@@ -166,8 +170,9 @@ class _Writes:
         """Return a write that one read should have seen but missed, if there is any.
 
         A read that saw the write ``latest`` must also see every write that ended before ``latest``
-        began. ``asked`` has the keys that it asked for, and ``seen`` the (key, value) pairs that it
-        returned. If it returns just one value per key, any value of the write's key will do.
+        began. The read requested the keys in ``asked``, and returned the (key, value) pairs in
+        ``seen``. If the read shows only one value per key, a write of x counts as missed only if
+        the read found no value for x at all.
         """
         keys_seen = {key for key, _ in seen}
         for key in asked.keys:

@@ -221,7 +221,8 @@ def _state(element: _Element) -> Literal["stable", "stale", "lost", "never read"
 def _is_back(element: _Element) -> bool:
     """Return whether an element that some reads missed was seen again, and so is not lost.
 
-    The read that saw it must not have ended before the last of those reads began.
+    Compare the last read that saw the element with the last read that missed it. The element is
+    back if the read that saw it came later, or if the two overlap.
     """
     return element.last_seen is not None and not precedes(element.last_seen, _last_missed(element))
 

@@ -32,9 +32,9 @@ _SOURCE: Final = "etcd API guarantees, watch"
 _REVISION: Final = itemgetter(0)
 
 _Place: TypeAlias = tuple[int, Hashable]
-"""A pair (revision, identity of an event at that revision).
+"""A written value and its position in an etcd-style watch stream: (revision, ``identity(value)``).
 
-In a correct system, an event has several revisions only if it was written several times.
+In a correct system, a value appears at several revisions only if it was written several times.
 """
 
 

@@ -29,7 +29,10 @@ times as fast.
 """
 
 TINY_OPS_MAX: Final = 20
-"""Python beats the compiled search only up to this many ops, if numba is already imported."""
+"""Histories of up to this many ops are searched in Python even if numba is already imported.
+
+On so few ops, plain Python is faster than the compiled search.
+"""
 
 SMALL_STATES_MAX: Final = 20_000
 """The limit on configurations for a first try at each key that needs the compiled search.
@@ -77,7 +80,10 @@ def find(
 
 
 def refuter(ops: Sequence[Op], model: Model[State]) -> Refuter[State]:
-    """Return a ``Refuter``, which checks subsets of ``ops`` for violations; numba loads slowly."""
+    """Return a ``Refuter``, which checks subsets of ``ops`` for violations.
+
+    The first call may be slow, because it imports numba.
+    """
     from hearsay.checker.linearizability.search.compiled.search import Refuter  # noqa: PLC0415
 
     return Refuter(ops, model)

@@ -209,12 +209,12 @@ class Cluster:
     def truncated(self, dropped: Prefix, last_term: int, here: Sighting) -> None:
         """Record that a node truncated its log, and check that it dropped no committed entry.
 
-        ``dropped`` is the node's log up to and including the first entry that it removed.
+        The first entry that the node removed is the last entry of the log ``dropped``.
         ``last_term`` is the term of the node's last entry before the truncation.
 
-        It is a violation if the removed entry is committed in a term up to ``last_term``, because
-        the newer log that replaces it must have all such entries. A commit in a later term is
-        legal: a node may drop an entry that another leader commits afterwards.
+        Say ``last_term`` is 5. The node truncates only to follow a leader of term 5 or later, and
+        such a leader has every entry committed in terms up to 5. Removing one of those is thus a
+        violation. Removing an entry that is only committed in term 6 is legal.
         """
         if dropped.truncated_term is None or last_term > dropped.truncated_term:
             dropped.truncated_term, dropped.truncated_seen = last_term, here
@@ -389,9 +389,10 @@ class Cluster:
     ) -> None:
         """Check that a majority of ``members`` had an entry on disk when the leader committed it.
 
-        ``decision`` has the leader's term and its log up to that entry. A member counts only if it
-        was in that term when it held the entry. If several entries in a row lacked a majority, the
-        earliest is reported. Other violations that involve this commit are then blamed on it.
+        ``decision`` has the leader's term and its log up to that entry. A member counts only if its
+        disk held the entry while its own current term was the leader's term. If several entries in
+        a row lacked a majority, the earliest is reported. Violations that follow from the premature
+        commit are attributed to the leader too.
         """
         leader = decision.sighting.node
         unheard = sum(member in evidence.silent and member != leader for member in members)

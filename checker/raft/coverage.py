@@ -137,9 +137,10 @@ class _Cluster:
         # The index and term of an entry determine the term of the entry before it (log matching).
         self._before: dict[tuple[int, int], int] = {}
         self._faults: dict[int, tuple[int, tuple[str, ...]]] = {}
-        """Maps the number of each active fault to (code of its effect, nodes that it hit).
+        """Maps the id of each active fault to (its category, the nodes that it hit).
 
-        The code is the position of the effect in ``_FAULTS``, counted from 1; other effects get 7.
+        Categories 1 to 6 follow ``_FAULTS``: 1 cuts links, 2 disturbs them, and so on. A fault that
+        fits none of them has category 7.
         """
 
     def take(self, name: str, event: _Told | FaultBegan | FaultEnded | NodeDied) -> None:

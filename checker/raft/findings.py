@@ -118,11 +118,12 @@ class Violations:
         found.seen_on[events[-1].node] += 1
 
     def blame_commit(self, wrong: Sighting) -> None:
-        """Make violations that follow from an unjustified commit point at the node that made it.
+        """Blame the consequences of a premature commit on the leader that made it.
 
-        ``wrong`` is that commit. A violation follows from it if its evidence shows the same node
-        committing, applying or acknowledging those entries, then or later. The anomaly then takes
-        its time and node from that event.
+        ``wrong`` is the commit. Say n1 committed entry 7 without a majority, applied it, and n2
+        later applied a different entry 7. That second violation is then reported at the event in
+        which n1 applied the entry. The same holds if n1 committed the entry or acknowledged it to a
+        client.
         """
         assert isinstance(wrong.event, Committed), "the event to blame must be a commit"
         for found in self._found.values():

@@ -165,7 +165,8 @@ class _Node:
     def feed(self, event: NodeEvent) -> bool:
         """Judge ``event`` and return true, or queue it and return false.
 
-        Events are queued while an installed snapshot matches no log seen so far (see ``awaited``).
+        A snapshot that this node installs can only be checked once some node's trace has shown the
+        log that it covers. Until then, the installation and all later events wait in the queue.
         """
         if not self._queue and self._take(event):
             return True

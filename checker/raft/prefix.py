@@ -15,11 +15,11 @@ class Prefix:
 
     Attributes:
         seen: The first event that appended this entry.
-        commit_term, commit_seen: The lowest term whose leader committed this entry, and the event
-            that shows the commit. ``Cluster`` sets both.
-        truncated_term, truncated_seen: ``Cluster`` sets both when a node deletes this entry and all
-            later ones. They hold the node's last log term before the deletion, and the event. If
-            several nodes delete the entry, the highest term is kept.
+        commit_term: The earliest term in which a leader committed this entry; None if none has.
+        commit_seen: The event that shows that commit.
+        truncated_term: None unless a node has truncated its log beginning with this entry. Then it
+            is the term in which that node's log had ended (the highest, if several nodes did so).
+        truncated_seen: The event that shows that truncation.
     """
 
     __slots__ = (
@@ -69,7 +69,7 @@ def empty_log() -> Prefix:
 
 
 def extend(prefix: Prefix, term: int, digest: int, seen: Sighting) -> tuple[Prefix, bool]:
-    """Return ``prefix`` with one more entry, and whether the resulting log is new to the tree.
+    """Return ``prefix`` with one more entry, and True if no node has had the resulting log before.
 
     Raises:
         OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.

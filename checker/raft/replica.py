@@ -309,14 +309,20 @@ class Replica:
     # --- recovery ------------------------------------------------------------------
 
     def _find_written(self, event: Booted) -> Prefix | None:
-        """Return the log that the node restarted with, if its disk may have held that log."""
+        """Find the log that a restarted node reports among those that it wrote; None if absent.
+
+        The candidates are the last log that it synced before the restart, and all later ones.
+        """
         for prefix in self._written:
             if _is_log_of(prefix, event):
                 return prefix
         return None
 
     def _find_part(self, event: Booted) -> Prefix | None:
-        """Return the log that the node restarted with, if it is a log it wrote, minus the end."""
+        """Return the log that a restarted node reports, if it is a proper prefix of a written log.
+
+        For example, the node wrote entries 1 to 9 and came back with 1 to 7. Otherwise return None.
+        """
         for prefix in self._written:
             if 0 <= event.last_index < prefix.index:
                 part = cut(prefix, event.last_index)

@@ -210,7 +210,7 @@ def _judged(
     *,
     explains: bool = True,
 ) -> Judgement:
-    """Judge a history once; a read of a value that was written twice is not traced to a write.
+    """Judge a history without guessing which of several equal writes a read saw (see ``judge``).
 
     If ``explains`` is false, only decide which of ``models`` are ruled out, without explaining why.
     """

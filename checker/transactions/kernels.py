@@ -45,8 +45,11 @@ WR: Final = 1
 RW: Final = 2
 PROCESS: Final = 3
 REALTIME: Final = 4
-"""Kinds of edges: the dependencies write-write, write-read and read-write (Adya 1999), the order
-of a process, and that of real time."""
+"""The kind of an edge A -> B which says that transaction A ended before B began.
+
+``PROCESS`` says that one process ran A and then B. ``WW``, ``WR`` and ``RW`` are the write-write,
+write-read and read-write dependencies (Adya 1999).
+"""
 ON: Final = 5
 """The kind of every edge that leaves an auxiliary node (a graph node that is no transaction).
 
@@ -155,21 +158,21 @@ def build_fans(
     kind: Array,
     edge_key: Array,
 ) -> tuple[int, int]:
-    """Add auxiliary nodes that fan out to a slot's targets, for each slot with several targets.
+    """Add auxiliary nodes (not transactions), through which one edge reaches many transactions.
 
-    A *slot* is a group in which some transactions (*sources*) must precede others (*targets*): for
-    example, the readers of a version precede those that overwrote it. Direct edges would number
-    sources times targets. Routed through auxiliary nodes, which are not transactions, they number
-    only a few per transaction.
+    Suppose that 100 readers of a version (*sources*) must each precede 100 writers (*targets*).
+    That would take 10,000 direct edges, but takes only a few hundred through auxiliary nodes. Such
+    a group of sources and targets is a *slot*. Slots with fewer than two targets are skipped.
 
-    A source may also be a target, and must not get a path to itself. So each slot gets two rows of
-    nodes. Node j of the first row leads to target j and all later targets; node j of the second row
-    leads to target j and all earlier ones. Their numbers are ``node_base[slot] + 2 * j + row``.
+    A source may also be a target, and must not get a path to itself. So a slot gets two rows of
+    auxiliary nodes. For the targets A, B and C, they lead to:
 
-    Example: the targets are A, B and C. If B is also a source, it has an edge to node 2 of the
-    first row, which leads to C, and an edge to node 0 of the second row, which leads to A.
+        j        0        1      2
+        row 0    A B C    B C    C
+        row 1    A        A B    A B C
 
-    Return the numbers of edges and of nodes.
+    ``link_fans`` can then connect B to just "C" and "A". The ID of an auxiliary node is
+    ``node_base[slot] + 2 * j + row``. Return the graph's new totals: (edges, nodes).
     """
     for slot in range(len(target_start) - 1):
         begin = target_start[slot]
@@ -210,12 +213,14 @@ def link_fans(
     kind: Array,
     edge_key: Array,
 ) -> int:
-    """Connect groups of transactions many-to-many, and return the new number of edges.
+    """Connect groups of transactions many-to-many, and return the graph's new total of edges.
 
-    In each group (*slot*), every *source* must precede every *target* except itself: for example,
-    the readers of a version precede the transactions that overwrote it. The targets of slot s are
-    ``target_txn[target_start[s] : target_start[s + 1]]``, ascending. If there are several, the
-    edges go to the auxiliary nodes made by ``build_fans``.
+    Example: A and B read a version, and B and C overwrote it. This adds the paths A -> B, A -> C
+    and B -> C, but none from B to itself. The readers are the *sources*, the writers are the
+    *targets*, and the whole group is a *slot*.
+
+    The targets of slot s are ``target_txn[target_start[s] : target_start[s + 1]]``, ascending. If
+    there are several, the paths go through the nodes that ``build_fans`` added.
     """
     for i in range(sources):
         slot = source_slot[i]
@@ -286,12 +291,13 @@ def link_realtime(
     kind: Array,
     edge_key: Array,
 ) -> tuple[int, int]:
-    """Add edges from transactions that ended to those that began later, by way of auxiliary nodes.
+    """Add a path from each committed transaction to all those that began after it ended.
 
-    The auxiliary nodes form a timeline, which a transaction leaves at its invocation and enters at
-    its completion. So a path leads from A to B exactly if A ended before B began. Completions with
-    no invocation between them share one node. This takes at most three edges per transaction.
-    Return the numbers of edges and of nodes.
+    Direct edges would be too many, so the paths share a chain of extra nodes, which stand for
+    points in time. If A ends, then B begins and ends, and then C begins, the edges are A -> t1 -> B
+    -> t2 -> C and t1 -> t2. This takes at most three edges per transaction.
+
+    Return the graph's new totals: (edges, nodes).
     """
     taken = 0
     current = -1

@@ -24,9 +24,10 @@ from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
 
 _NEAR_MAX: Final = 64
-"""If many writes wrote the value that a read saw, only twice this many are tried as its source.
+"""A limit on guessing which write a read saw, when many writes wrote the same value.
 
-For a register, these are the writes that completed just before and just after the read did.
+For a register, the search tries this many writes that completed before the read did, and as many
+that completed after it. For a list, it tries the same total: twice this many appends.
 """
 
 _BEFORE_ALL: Final = -1
@@ -100,9 +101,9 @@ class Ambiguity:
     def _available(self, at: int, used: set[int]) -> tuple[int, ...]:
         """Return the writes that may be the source of a value that was read, the likeliest first.
 
-        The candidates are ``self.choices[at]``. ``used`` has the writes already guessed as the
-        source of other values. An append appears in a list only once, so appends in ``used`` are
-        skipped. If that leaves nothing, the likeliest append is returned anyway.
+        For a register, these are all of ``self.choices[at]``. For a list such as [5 5], each 5
+        needs its own append, so the appends that are already taken (``used``) are left out. If all
+        are taken, return only the likeliest.
         """
         writers = self.choices[at]
         return (

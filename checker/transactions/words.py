@@ -84,8 +84,8 @@ class Words:
     def seen(self, m: int, up_to: int | None = None) -> str:
         """Describe what the read with micro-operation index ``m`` saw: ``[1 2]``, ``3``, ``nil``.
 
-        A list is cut off two elements after the version ``up_to``, if given. The beginning of a
-        long list is cut off, too: ``[... 7 8 9 ...]``.
+        A long list loses its beginning. ``up_to`` is the version ID of an element of interest; at
+        most two more are shown after it. If that element is 7, the text ends in ``7 8 9 ...]``.
         """
         columns = self._columns
         versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]].tolist()
@@ -112,7 +112,7 @@ class Words:
         return int(self._columns.seen[end - 1]) if end > start else -1
 
     def seen_by(self, m: int) -> list[int]:
-        """Return the versions that a read saw."""
+        """Return the IDs of the values that the read with micro-operation index ``m`` saw."""
         columns = self._columns
         return [int(v) for v in columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]]]
 

@@ -104,8 +104,8 @@ def grouped(findings: Findings) -> list[Group]:
 def to_shrink(groups: Iterable[Group], groups_max: int) -> list[Ran]:
     """Return the failed runs to shrink next, at most one for each checker and kind of anomaly.
 
-    Shrinking one run shows which faults it needs. Other runs with the same anomaly and those faults
-    then join its group, and need not be shrunk.
+    One at a time saves work. If a run with a stale read turns out to need only a partition, then
+    all runs with a stale read and a partition count as the same failure, and need not be shrunk.
     """
     proven = [group for group in groups if group.proven]
     room = groups_max - sum(group.shrunk is not None for group in proven)

@@ -35,7 +35,10 @@ from hearsay.workloads.generators.draws import draws_from
 from hearsay.workloads.generators.scripted import Scripted
 
 GRACE_MS: Final = 1000
-"""Added to the driver's call timeout, so that our clients time out first, with a better error."""
+"""The driver waits this much longer for a call than the client of Hearsay's own cluster does.
+
+So the client times out first, and its more informative error goes into the history.
+"""
 
 ALL_AT_ONCE: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""

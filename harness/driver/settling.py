@@ -46,7 +46,11 @@ def _deafness(node: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> It
 
 
 def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
-    """Return what keeps ``node`` from becoming the leader."""
+    """Explain why ``node`` has not been elected, in a cluster that has no leader.
+
+    The result has a reason, such as "it is not a voter", and the nodes that ``node`` is waiting
+    for.
+    """
     status = statuses[node]
     voters = status.membership.voters
     own = _record(status, node)

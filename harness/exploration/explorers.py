@@ -136,7 +136,10 @@ class PrioritySearch(Explorer):
 
 @dataclass(frozen=True, slots=True)
 class _Member:
-    """A plan kept as a basis for new plans; ``found`` has some abstract states it reached first."""
+    """A plan that is kept for mutation, because its run reached abstract states never seen before.
+
+    ``found`` lists some of those states.
+    """
 
     plan: Plan
     found: tuple[int, ...]
@@ -213,8 +216,8 @@ EXPLORERS: Final[dict[str, type[Explorer]]] = {
 def _descendant(plan: Plan, seed: int) -> Plan:
     """Return a copy of ``plan`` that has the seed ``seed``, yet gives exactly the same run.
 
-    A mutated plan needs its own seed, because runs are identified by seed. That seed would normally
-    change every random choice, so each random stream is told to keep its old one.
+    Runs are identified by seed, so a variant of a plan needs a new one. Here the new seed is only a
+    label: every random number generator is still seeded as in ``plan``.
     """
     config = plan.config
     reseeded = {name: config.reseeded.get(name, config.seed) for name in STREAMS}

@@ -287,9 +287,10 @@ def _peaceful(rng: random.Random, draft: Draft) -> Draft:
 
 
 def coarse(draft: Draft) -> Draft:
-    """Set nodes to tolerate a huge clock drift, and let clocks drift up to that limit.
+    """Set the nodes' limit on clock drift to 90%, and let clocks drift up to that limit.
 
-    This exposes leases whose safety margin for clock drift is too small.
+    A correct leader shortens its lease by 90% to be safe. One that shortens it too little then
+    keeps answering reads long after its lease should have ended.
     """
     allowed = 900_000
     # Two clocks that drift by this in opposite directions are just within the limit.

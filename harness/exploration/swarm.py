@@ -290,12 +290,12 @@ def _fitted(config: RunOptions, world: WorldOptions) -> tuple[RunOptions, WorldO
 def _rich(plan: Plan, draft: Draft) -> Plan:
     """Extend the run until a healthy cluster has time to answer ``CALLS_WANTED`` calls.
 
-    Only the periods without faults count. From each, deduct the time that it takes to elect a
-    leader and for lost calls to time out.
+    Only the periods without faults count. The start of each is deducted, because the cluster is
+    still electing a leader and clients are still waiting for lost calls.
 
     If membership changes can overlap with other faults, only the period before the first fault
-    counts, because the run may deadlock afterwards. A change needs a leader, another fault may
-    prevent the election, and no fault is undone until the change is done.
+    counts, because the run may then deadlock. For example, a change waits for a leader, the
+    election waits for a partition to heal, and the nemesis heals nothing until the change is done.
     """
     # Use the drawn values, so that options set by the user do not shift the faults in time.
     rate_hz, concurrency = draft.config.rate_hz, draft.config.concurrency

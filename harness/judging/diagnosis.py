@@ -147,9 +147,12 @@ class Diagnosis:
     def added_to(self, verdict: Verdict, first: Anomaly | None = None) -> Verdict:
         """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
-        A diagnosis may also correct an anomaly's nodes and rule, and backdate it to its cause.
-        Anomalies that cite no operations get only the text, except for ``first``, the run's
-        earliest anomaly. Otherwise a mere consequence of ``first`` could be dated before it.
+        Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its
+        time back to that of its cause.
+
+        ``first`` is the run's earliest anomaly. Any other anomaly that cites no operations only
+        gains the sentence. It may be a consequence of ``first``, and moving it back in time could
+        make it look like the cause.
         """
         if not isinstance(verdict, Invalid):
             return verdict
@@ -201,9 +204,9 @@ class Diagnosis:
     def _refused(self, ops: Sequence[Op], acts: Acts) -> Found:
         """Name the nodes that reported a failure for an operation that took effect anyway.
 
-        ``ops`` are the operations that an anomaly cites. If one of them failed, it is cited because
-        a client saw its effect. Only a leader can execute a request, so blame the nodes that may
-        have led when the request reached them, or else all nodes that answered.
+        Example: an anomaly cites a failed write and a read that saw its value; both are in ``ops``.
+        The client may have sent that write to several nodes. Blame those that may have been leader
+        at the time, since only a leader executes writes. If none was, blame all that answered.
         """
         for op in ops:
             answers = [each for each in self._attempts.get(op.index, ()) if each.returned]
@@ -226,10 +229,13 @@ class Diagnosis:
         return NOTHING
 
     def _answered(self, culprit: Op, before: _Entry | None, acts: Acts, repeated: str) -> Found:
-        """Say which node gave the impossible answer to ``culprit``, and what state it was in.
+        """Say which node gave the impossible answer in operation ``culprit``, and in what state.
 
-        ``before`` is the log entry of a write that the answer should have reflected, if one is
-        known. ``repeated`` is a clause about the client's retry, to put first, or "".
+        Args:
+            before: The log entry of a write that the answer should have reflected, if known.
+            acts: Describes operations in words.
+            repeated: Text with which the diagnosis begins, or "". It says that an append took
+                effect more than once because its client sent it again.
         """
         asked, own = self._answer_to(culprit), self._entries.get(culprit.index)
         node = self._answerer(culprit)
@@ -256,7 +262,11 @@ class Diagnosis:
         return "" if asked is None else asked.node
 
     def _together(self, answered: Sequence[Op], acts: Acts) -> Found:
-        """Say which node gave each answer, if each alone is possible but not all together."""
+        """Say which node answered each operation of a dependency cycle.
+
+        No single answer in a cycle is wrong, so a node is blamed only if it gave all of them.
+        Return ``NOTHING`` if it is unknown who answered one of the operations.
+        """
         nodes = [self._answerer(op) for op in answered]
         if not all(nodes):
             return NOTHING

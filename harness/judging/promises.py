@@ -21,8 +21,8 @@ SELDOM: Final = 1e-5
 BACKLOG: Final = 1_000
 """The number of entries or snapshot parts by which a follower is assumed to lag at most.
 
-A cluster that takes too long to commit fails the liveness check. That time limit allows for a
-follower fetching this many first.
+A commit may have to wait for a follower to catch up. So the liveness check extends its deadline for
+commits by the time needed to fetch this many.
 """
 ENTRY_BYTES_MIN: Final = 32
 """Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""

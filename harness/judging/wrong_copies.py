@@ -71,7 +71,12 @@ def wrong_commit(run: Traced, node: str, at: int) -> Found:
 
 
 def wrong_entry(run: Traced, node: str, at: int) -> Found:
-    """Name a sync source that sent ``node`` an entry although their preceding entries differed."""
+    """Blame the sync source of ``node`` if it sent an entry although their logs did not match.
+
+    Example: n1 sent entry 8 to n2, but entry 7 has term 3 on n1 and term 2 on n2. Only the first
+    entry that ``node`` appended at time ``at`` is examined. Return ``NOTHING`` if the traces show
+    no such mismatch.
+    """
     for entry in run.events(node, Appended, at, at)[:1]:
         source, index = _source_of(run, node, entry), entry.index - 1
         sent = _appended(run, source, entry.index, entry.term)

@@ -146,8 +146,8 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
 def communication(run: RunDirectory, analysis: Analysis) -> Communication:
     """Collect the messages of a run, and the nodes that each operation was sent to.
 
-    A simulated run is repeated to record its messages. For a live run, they are inferred from the
-    traces. The same is done if the code has changed, so that the repetition has another history.
+    A simulated run is repeated to record its messages. They are inferred from the traces instead if
+    the run was live, or if the repetition gives a different history (after a code change, say).
     """
     config, history = analysis.record.config, analysis.history
     verdict = analysis.verdict

@@ -214,10 +214,10 @@ def _votes(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterat
 
 
 def _entries(node: str, events: Sequence[NodeEvent], cluster: _Recorded) -> Iterator[Arrow]:
-    """Yield a message from the node's sync source for each batch of entries appended together.
+    """Yield a diagram arrow from the sync source to ``node`` for each batch of entries it pulled.
 
-    Its send time is unknown, so use the earliest possible: when the source had the entries and the
-    node had chosen that source.
+    Traces do not say when a batch was sent. The arrow starts at the later of two times: when the
+    source appended the batch's last entry, and when ``node`` chose that source.
     """
     source: str | None = None
     asked = 0

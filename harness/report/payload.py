@@ -41,10 +41,9 @@ TIMELINE_OPS_MAX: Final = 100_000
 """The most operations that the timeline draws; rates and quantiles always use all of them."""
 
 ROWS_MAX: Final = 40
-"""If a history has more processes than this, the timeline saves rows by reusing them.
+"""Above this many processes, the timeline lets a new process reuse any finished process's row.
 
-Any process that has finished then frees its row. Otherwise only one whose last call got no answer
-does.
+In smaller histories, a row is reused only after a call that got no answer.
 """
 
 UNKNOWN: Final = -1
@@ -146,13 +145,12 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
 def clients_of(ops: Sequence[Op]) -> list[int]:
     """Infer which client made each operation, so that the timeline can give each client one row.
 
-    A client's ID is the number of its first process. After a call without an answer, the client
-    goes on as a new process. By convention, that process has the old number plus the number of
-    clients. If the numbers do not fit, a new process goes to the client that has been idle longest,
-    or to a new client if none is idle.
+    After a call without an answer, a client goes on as a new process. By convention, with 5
+    clients, client 2 is process 2, then 7, then 12. A process that breaks this convention is
+    assigned to the client that has been free longest, or else to a new client.
 
-    Normally a client counts as idle only after a call without an answer. With more than
-    ``ROWS_MAX`` processes, it is idle after any process's last call, which saves rows.
+    A client is free once its process has made a call that got no answer. To save rows in a history
+    of more than ``ROWS_MAX`` processes, a client is also free once its process has finished.
     """
     begins = {op.process: op.invoked for op in reversed(ops)}
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}

@@ -225,7 +225,11 @@ class RunIndex:
         return changed + self._follow_unjudged()
 
     def _follow(self, folder: str) -> tuple[int, bool]:
-        """Update a folder's rows; return (rows changed, whether all entries are runs)."""
+        """Update the index to match the runs in ``folder``.
+
+        Return the number of runs added, updated or removed, and a flag. The flag is false if a
+        subdirectory or file in ``folder`` could not be indexed because it has no ``run.json`` yet.
+        """
         known, complete, changed = self._rows_of(folder), True, 0
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
@@ -241,8 +245,8 @@ class RunIndex:
     def _follow_unjudged(self) -> int:
         """Update the rows of runs that have got a verdict since they were indexed; count them.
 
-        This is a fallback. A folder is rescanned only if its mtime changes, so ``RunStore.judged``
-        touches it after a verdict is written. The judging process may have died in between.
+        Normally ``RunStore.judged`` touches the run's folder, and the new mtime triggers a rescan.
+        This method covers a process that wrote a verdict but died before it touched the folder.
         """
         rows = self._database.execute("select name from run where judged = 0")
         names = [str(row[0]) for row in rows]

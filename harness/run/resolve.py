@@ -139,7 +139,7 @@ def check_options(chosen: RunOptions) -> None:
 
 
 def _check_own_system(chosen: RunOptions) -> None:
-    """Raise ``BadInput`` if ``--system`` is combined with an option for Hearsay's cluster only."""
+    """Raise ``BadInput`` for options, such as ``--bug``, that do not work with ``--system``."""
     ours = {
         "--bug": chosen.bug is not None,
         "--tls": chosen.tls,

@@ -49,7 +49,10 @@ Shrinking removes random delays, so calls get faster, and a fault must move to h
 """
 
 CHOICES_MAX: Final = 60
-"""Shrinking tries every way to keep just k calls and faults if there are at most this many ways."""
+"""The most subsets of one size that shrinking tries from a run's calls and faults.
+
+With 10 calls and faults, it tries the 10 singles and the 45 pairs, but not the 120 triples.
+"""
 
 NODES_MIN: Final = 3
 """Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
@@ -225,7 +228,7 @@ class Shrinking:
         return self._shown_in(simulate(self.best))[0]
 
     def _choose_failure(self) -> None:
-        """Choose the earliest failure to preserve, so that the rest of the run can be cut off."""
+        """Keep only the first of the run's failures, so that everything after it can be cut off."""
         if len(self.failures) > 1:
             self.doing = "finding the first failure"
             self._end_early()

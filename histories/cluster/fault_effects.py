@@ -54,7 +54,7 @@ _EFFECTS: Final = {
     Effect.CHANGES_MEMBERS: "remove-node",
     Effect.HANDS_OVER: "transfer-leadership",
 }
-"""Maps effects to the names of the faults that have them (see docs/faults.md), space-separated."""
+"""The fault kinds (see docs/faults.md), space-separated and grouped by what they do to nodes."""
 
 EFFECTS: Final = {kind: effect for effect, kinds in _EFFECTS.items() for kind in kinds.split()}
 """The effects of each kind of fault, keyed by its name in the journal."""

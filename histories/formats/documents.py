@@ -100,11 +100,12 @@ class Documents:
 def _next(
     text: str, place: Place, closing: str, read: Callable[[str], list[Data]], *, is_last: bool
 ) -> tuple[Chunk, int, str]:
-    """Parse the complete values that begin ``text``; return (them, end offset, new ``closing``).
+    """Parse ``text``, the next piece of a file, up to the end of its last complete value.
 
-    A file may wrap all its entries in one list. Then ``closing`` is the bracket that must end the
-    file; otherwise it is "". Pass the returned ``closing`` to the next call. The list's opening
-    bracket and all comments are replaced by blanks, so that offsets do not change.
+    Return the parsed chunk, the number of characters consumed, and ``closing`` for the next call.
+    ``closing`` is the bracket still expected at the end of a file that wraps all its entries in one
+    list; otherwise it is "". The list's opening bracket and all comments are replaced by blanks, so
+    that offsets do not change.
     """
     whole = text
     if ";" in text:

@@ -33,7 +33,7 @@ FORMATS: Final = (
 
 _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
-"""Errors get a column only in lines of up to this many characters, since finding it is slow."""
+"""An error in a longer line than this reports no column number, because finding it is slow."""
 _SCANNED_FROM: Final = 2**24
 """The journal size, in bytes, from which it pays to load the compiled ``journal_scanner``."""
 

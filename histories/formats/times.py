@@ -23,9 +23,10 @@ from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 
 SLACK_NS: Final = 1_000_000
-"""The most, in nanoseconds, by which a timestamp may lag behind those of earlier entries.
+"""Timestamps that are out of order by up to this many nanoseconds are treated as jitter.
 
-Up to this lag, the order of the file still counts. Beyond it, only the timestamps do.
+With jitter, a call precedes another only if both the timestamps and the order of lines say so. If
+any timestamp is further out of order, the timestamps alone order the calls.
 """
 
 YEARS_NS: Final = 10**17
@@ -143,9 +144,10 @@ def _widened(
 ) -> list[int]:
     """Return a new time for each entry, so that calls overlap where their order is in doubt.
 
-    The order is in doubt where the timestamps contradict the order of the file. So an invocation
-    moves back to the smallest timestamp of any later entry, and a completion moves forward to the
-    largest of any earlier entry. Calls of the same process never come to overlap.
+    Suppose that the file lists A's completion at time 12, then B's invocation at time 10. The
+    timestamps contradict the order of the lines, so the calls must count as concurrent. To ensure
+    that, each invocation gets the smallest timestamp from its line down, and each completion the
+    largest from its line up. Calls of the same process never come to overlap.
 
     ``own`` has the time of each entry, and ``latest`` the running maximum of ``own``.
     """

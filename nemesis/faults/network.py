@@ -79,7 +79,10 @@ class Partition(Imposed, frozen=True, kw_only=True, omit_defaults=True):
         return Evidence(where if self.how == CUT else f"{said.words}: {where}")
 
     def in_words(self, shape: str) -> str:
-        """Return ``shape`` ("isolate the leader"), plus any condition other than a cut."""
+        """Describe this partition, starting with ``shape``, a text such as "isolate the leader".
+
+        If the links are only degraded (slowed, say) instead of cut, append a clause that says how.
+        """
         return (
             shape
             if self.how == CUT

@@ -79,7 +79,8 @@ class _Pipe:
     def swallows(self) -> bool:
         """Return whether incoming data is dropped, because the link is cut or half-open.
 
-        Half-open (``self.deserted``) means that we reset the receiver without telling the sender.
+        Half-open (``self.deserted``): we closed the receiver's socket, and the sender does not
+        know.
         """
         return self.gate.cut or self.deserted
 

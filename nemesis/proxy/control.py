@@ -152,8 +152,8 @@ class ProxyLayer:
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
 
-        The address stays the same for the life of the layer. ``service`` names one of the target's
-        ports, by default the first. Only clients have such an address for the other ports.
+        The address stays the same for the life of the layer. It leads to the target's first port.
+        If ``source`` is ``CLIENTS``, ``service`` may name a different port of the target.
         """
         return self._proxy(Link(source, target), service).address
 
@@ -313,10 +313,10 @@ class ProxyLayer:
             proxy.mend()
 
     def _accept_shared(self) -> None:
-        """Accept the connections that are waiting at the ports of ``shared_address``.
+        """Accept all pending connections on the ports that clients and nodes share.
 
-        Call this just before lifting a condition, so that connections opened during the fault do
-        not escape it.
+        Call this just before a fault ends. A fault affects a connection only once we accept it, so
+        one that was opened during the fault but accepted afterwards would be unharmed.
         """
         for listener in self._shared.values():
             listener.accept()

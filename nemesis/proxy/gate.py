@@ -49,9 +49,9 @@ class LinkCounts:
             it.
         requests_dropped, requests_repeated, requests_delayed, requests_overtaken, requests_failed:
             Requests from the link's source that a fault dropped, repeated, and so on.
-        replies_dropped: Replies lost because of a condition on this link. ``DROP_REPLY`` drops
-            replies to the link's source; random loss (``Weather``) drops replies from it.
-        replies_delayed: Replies of the link's source that were delayed.
+        replies_dropped: Replies lost to a fault on this link. For the link from A to B, these are
+            B's replies to A under ``DROP_REPLY``, and A's replies to B under ``Weather``.
+        replies_delayed: Replies sent by the link's source that a fault delayed.
     """
 
     bytes_passed: int = 0

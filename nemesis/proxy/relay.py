@@ -423,7 +423,11 @@ class ConnectionRelay:
     # --- replies -----------------------------------------------------------------------
 
     def _reply_to(self, frame: Frame) -> _Call | None:
-        """Return the call that ``frame`` answers; ``None`` if unknown, or a duplicate we sent."""
+        """Return the client's call that ``frame`` answers.
+
+        Return ``None`` if the stream is unknown, or if ``frame`` answers a duplicate request that
+        the proxy injected.
+        """
         number, call = self._answered.get(frame.stream_id, (0, None))
         return call if number else None
 

@@ -96,11 +96,11 @@ class Proxy:
                     self._break(connection)
 
     def tell_calls_apart(self) -> None:
-        """Break the connections whose calls are not being parsed, so that clients reconnect.
+        """Break connections that are forwarded as raw bytes, so that clients open new ones.
 
-        To drop or delay one RPC, the proxy must parse its connection from the first byte, which it
-        can do only for a new connection. On a cut or half-open link, the break comes when the link
-        is restored.
+        Dropping or delaying a single RPC requires parsing the traffic, and parsing can start only
+        at a connection's first byte. If the link is cut or half-open, the connections stay until
+        that fault ends.
         """
         for connection in self._each():
             if connection.relay is None:

@@ -227,9 +227,10 @@ class Host:
 
 
 def _refusal_of(message: Message, waiting: int) -> Message:
-    """Refuse a client's ``message`` as overload; ``waiting`` is the number of queued messages.
+    """Return an "overloaded" reply to a client; ``waiting`` is the number of queued messages.
 
-    The refusal reveals no state of the node, so it need not wait for the disk itself.
+    Unlike other replies, this one may be sent while a disk write is still under way, because it
+    says nothing about the node's term or log.
     """
     body = Unavailable(f"overloaded: {waiting} messages are waiting")
     return Message(message.target, message.source, message.request, Term(0), (), body)

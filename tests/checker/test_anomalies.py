@@ -10,7 +10,9 @@ from hearsay.checker.verdict import Anomaly
 
 @pytest.mark.parametrize("kind", [*RULES_OUT, *(each.kind for each in Invariant)])
 def test_every_anomaly_of_transactions_and_every_invariant_has_its_rule_in_words(kind: str) -> None:
-    assert rule_broken_by(kind), "say in checker/anomalies.py which rule this breaks"
+    words = set(rule_broken_by(kind).split())
+    assert words, "say in checker/anomalies.py which rule this breaks"
+    assert words & {"must", "may"}, "word the rule as an obligation, or it reads like a finding"
 
 
 def test_an_anomaly_in_real_time_says_so() -> None:

@@ -13,7 +13,10 @@ ITEMS = tuple(range(40))
 
 
 class Asked:
-    """A test that fails if its input contains all of ``guilty``; it counts how often it is run."""
+    """A predicate for delta debugging that counts how often it is called.
+
+    ``Asked(3, 7)`` returns true ("still fails") for any input that contains both 3 and 7.
+    """
 
     def __init__(self, *guilty: int) -> None:
         self.guilty = frozenset(guilty)

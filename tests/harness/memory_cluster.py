@@ -210,7 +210,11 @@ class _Cluster:
     # --- clients ---------------------------------------------------------------------
 
     def called(self, process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
-        """Send a request; return [(delay, outcome)] if it is refused or its connection breaks."""
+        """Send a request, and schedule its arrival at the cluster unless it is lost or refused.
+
+        If the client is to see a refusal or a broken connection, return [(nanoseconds until it
+        does, outcome)]. Otherwise return []: the answer comes later, or never.
+        """
         rng, manners = self._rng, self._manners
         arrival = now + rng.randint(0, manners.latency)
         unheard = partial(self._arrived, process, call, is_heard=False)

@@ -316,11 +316,11 @@ LAST_READS_APART: Final = Nanos(300_000_000)
 
 
 def each_when_settled(reads: Sequence[Call]) -> Generator:
-    """Return a generator in which every worker makes ``reads``, after a wait for lagging nodes.
+    """Return a generator in which every worker waits for lagging nodes, then does final reads.
 
-    To give nodes time to catch up, a worker first makes the first read ``LAST_READS`` times, with
-    pauses. Then it retries each read until it is answered. This ensures that the last answer for
-    each key comes from after the wait.
+    The wait consists of repeating ``reads[0]`` a fixed number of times, with pauses. Then the
+    worker goes through all of ``reads``, and retries each until it is answered. So the last answer
+    for each key comes from after the wait.
     """
     settling = (Delay(LAST_READS_APART, Repeat(once(read), LAST_READS)) for read in reads[:1])
     answered = (UntilOk(Delay(LAST_READS_APART, Repeat(once(read)))) for read in reads)

@@ -207,8 +207,9 @@ class Sources:
     def of(self, op: Op) -> list[int]:
         """Return the positions of the writes whose value ``op`` may have seen.
 
-        If there are none, return at most one write of that value, for the explanation to name. This
-        is the latest acknowledged one that was overwritten too early, or else one that failed.
+        If ``op`` read 3 but no write can explain that, the result may still hold one write of 3,
+        for the explanation to name. This is the last one that was overwritten before ``op`` began,
+        or else one that failed.
         """
         if isinstance(op.outcome, Failed):
             return []
@@ -239,10 +240,10 @@ class Sources:
         return serving
 
     def _latest_effect(self, op: Op) -> Nanos:
-        """Return the latest time at which it can matter that ``op`` takes effect.
+        """Return the latest time at which ``op`` may have taken effect, normally its completion.
 
-        That is its completion or, if it is indeterminate, the last time that any op needs its
-        value.
+        An indeterminate op has no completion. If it writes 3, use the last time at which any op may
+        have seen 3: nobody would have noticed a later effect.
         """
         if op.completed != FOREVER:
             return op.completed
@@ -264,10 +265,10 @@ class _Overwriters:
     def __init__(self, certain: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
         self._completed: list[Nanos] = []
         self._best: list[tuple[Nanos, Hashable, Nanos]] = []
-        """Entry ``i`` summarizes the first ``i + 1`` writes to complete.
+        """Running maxima: entry ``i`` covers writes 0 to ``i``, in order of completion.
 
-        It is (the latest invocation among them, the value of the write invoked then, the latest
-        invocation among the writes of other values).
+        The entry (9, "a", 7) means that the last of them to begin did so at time 9 and wrote "a".
+        The last one with a value other than "a" began at time 7.
         """
         latest, value, runner_up = _NEVER, None, _NEVER
         for completed, invoked, installed in sorted(certain, key=lambda each: each[:2]):
@@ -283,8 +284,9 @@ class _Overwriters:
     def latest_start(self, value: Hashable, *, before: Nanos) -> Nanos:
         """Return the latest invocation time of a write of any value other than ``value``.
 
-        Only writes that completed earlier than the time ``before`` count. So an op that begins at
-        that time cannot see a write of ``value`` that ended before the returned time.
+        Only writes that completed earlier than the time ``before`` count. For example, after a
+        write of 2 during [5, 7], ``latest_start(1, before=8)`` is 5. So by time 8, every write of 1
+        that ended before time 5 has been overwritten.
         """
         count = bisect_left(self._completed, before)
         if not count:

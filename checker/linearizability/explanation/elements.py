@@ -163,10 +163,10 @@ def _taken(token: Hashable) -> Hashable:
 
 
 def _name(token: Hashable) -> str:
-    """Describe the element that ``token`` identifies, for a message.
+    """Describe the set, list or queue element that ``token`` identifies, for a message.
 
-    ``token`` comes from ``ElementModel.relies_on``. For the element 3, it is ``(int, 3)`` or a pair
-    that ends with it, such as ``("in", (int, 3))``.
+    ``token`` comes from ``ElementModel.relies_on``. Both ``(int, 3)`` and ``("in", (int, 3))`` give
+    "3".
     """
     return describe_value(_element(token))
 

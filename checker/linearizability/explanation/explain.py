@@ -69,8 +69,8 @@ _EASY_STATES_MAX: Final = 1_000
 _PREFIX_STATES_MAX: Final = 25_000
 """The search for the first impossible answer stops after this many configurations.
 
-That takes about a second; a longer history gets one configuration per op. The limit is low because
-an explanation can do without this search.
+That takes about a second. If the history has more ops than this, the limit rises to the number of
+ops. The limit is low because an explanation can do without this search.
 """
 
 
@@ -159,9 +159,9 @@ def _known(
 ) -> Anomaly | None:
     """Build an ``Anomaly`` from the proof that the search left in ``stuck``; None if it left none.
 
-    ``stuck.counted`` shows that a value appeared more often than it was written. ``stuck.nearby``
-    is an excerpt of the history that is impossible by itself. Neither need involve the history's
-    earliest impossible answer.
+    There are two kinds of proof: a value appeared more often than it was written
+    (``stuck.counted``), or an excerpt of the history is impossible by itself (``stuck.nearby``).
+    The anomaly is not necessarily the earliest one in the history.
     """
     if stuck.counted is not None:
         evidence = stuck.counted.ops()

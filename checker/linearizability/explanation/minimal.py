@@ -36,7 +36,10 @@ It is slow to import, but a hundred times as fast.
 
 @dataclass(frozen=True, slots=True)
 class Reduced:
-    """A non-linearizable subset of a history; with each op, it has that op's ``dependencies``.
+    """A subset of a history's ops that suffices to prove the history non-linearizable.
+
+    The subset includes everything that its ops depend on, such as the writes that a read may have
+    seen (see ``dependencies``).
 
     ``is_minimal`` is true if removing any one operation, along with those that depend on it, would
     remove the violation. It is false if the reduction ran out of budget.
@@ -291,10 +294,10 @@ class Reduction:
         return Reduced(tuple(self._ops[at] for at in sorted(kept)), is_minimal)
 
     def _vital(self, kept: set[int], dependents: Sequence[Sequence[int]]) -> set[int]:
-        """Return the positions of some ops that shrinking need not try to remove.
+        """Return the positions of some ops that the proof needs, so that shrinking can skip them.
 
-        Try to remove the op that the most others depend on. If the violation can then no longer be
-        proven, return that op and the ops that it depends on. Otherwise return the empty set.
+        Only one op is tested: the one with the most dependents. If the violation cannot be proven
+        without it, return that op and its dependencies. Otherwise return the empty set.
         """
         hub = max(kept, key=lambda at: (len(dependents[at]), -at), default=None)
         if hub is None or self._oracle.is_bad(sorted(kept - self._closure([hub], dependents))):

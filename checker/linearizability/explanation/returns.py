@@ -27,7 +27,11 @@ from hearsay.histories.op import Op, ProcessId, answer_of, changed, precedes
 
 _EVIDENCE_MAX: Final = 64
 _SOURCES_MAX: Final = 4
-"""An explanation says for at most this many writes why they cannot have restored the value."""
+"""The largest number of writes that an explanation rules out one by one.
+
+If a read returns the overwritten value 3, the explanation says of each write of 3 why it cannot
+have brought 3 back. With more candidates than this, no such explanation is given.
+"""
 
 
 def tell_of_returns(
@@ -108,7 +112,7 @@ class _Return:
         return max(before, key=lambda op: (op.invoked, op.index), default=None)
 
     def _there(self, op: Op) -> object:
-        """Return the register's value right after ``op``: what it wrote, or, if nothing, saw."""
+        """Return the value that ``op`` left in the register, whether it wrote or only saw it."""
         installed = self.model.installs(op.call, answer_of(op))
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 

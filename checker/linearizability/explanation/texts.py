@@ -16,10 +16,9 @@ def tell_of_texts(
 ) -> tuple[Told, list[Op]] | None:
     """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
 
-    The string begins with the value of the last write, and contains everything that was appended
-    since. So the read can only stem from a write whose value is a prefix of its answer. It is stale
-    if it misses a change (a write or append) that began after all such writes had ended, and that
-    ended before the read began.
+    The object is a string that clients overwrite and append to. A read of "abc" must stem from a
+    write of a prefix, such as "a". The read is stale if it misses a write or append that ran
+    entirely after every write of a prefix, and entirely before the read.
 
     Args:
         ops: All ops of the object, among which to look for the read's possible writes.

@@ -230,7 +230,7 @@ class _Tale:
         )
 
     def _values_of(self, zone: Zone, model: ValueModel) -> str:
-        """Name the values held during ``zone``: ``3``, or ``2 and then 5`` if a cas changed it."""
+        """Name the register's values in the period ``zone``, such as "3" or "2 and then 5"."""
         names = {
             value: text
             for op in self.evidence
@@ -281,8 +281,8 @@ class _Facts:
     def serving(self, op: Op) -> list[Op]:
         """Return the writes that ``op`` may have read from, given their values and timing.
 
-        If there are none, return an overwritten or failed write of that value, if there is one, for
-        the explanation to name.
+        If ``op`` read 3 but no write can explain that, the result may still hold one overwritten or
+        failed write of 3, for the explanation to name.
         """
         if self._sources is None:
             self._sources = Sources(self._ops, self._model)
@@ -306,9 +306,10 @@ class _Facts:
     def sources_over(self, op: Op) -> Nanos:
         """Return the time from which to look for an op that overwrote the value that ``op`` saw.
 
-        This is when the last write that ``op`` may have read from completed. It is 0 if the value
-        has a single origin (one write, or the initial state): a read may then show that the write
-        took effect long before it completed.
+        Say that ``op`` read 3. If several writes may have supplied the 3, return the time at which
+        the last of them completed. If 3 has only one origin (a write or the initial state), return
+        0, to search the whole history. Any earlier read of 3 then proves that this one write had
+        taken effect, even if it had not completed yet.
         """
         sources = self._sources_in_time(op)
         if len(sources) + self.is_initial(op) == 1:

@@ -51,9 +51,9 @@ def conflict(
 ) -> tuple[Zone, Zone] | None:
     """Return two zones of the evidence that would each have to precede the other, or None.
 
-    A ``Zone`` is the time for which the register must have held a value that was written only once.
-    The first zone of the pair spans an interval of time; the second fits neither before nor after
-    it.
+    A ``Zone`` is the period or moment in which the register must have held a value that was written
+    only once. For example, 1 must be held from time 2 to 8, but 2 must be held at time 5. The first
+    zone returned is always a period, and the second fits neither before nor after it.
 
     Args:
         ops: All ops of the object, used to look up which values were written only once.

@@ -72,11 +72,13 @@ def _within(
     maker: Int64s,
     seers: Int64s,
 ) -> Clash | None:
-    """Return a clash if a write ran entirely while the register must have held another value.
+    """Return a violation if a whole write ran while the register must have held another value.
+
+    For example: write 1, write 2, read 1, one after the other, with no other write of 1.
 
     The arrays describe the ops of one key, which begin at position ``low`` of the ``Rows``.
-    ``maker[v]`` is the index of the only write of value ``v``, or -1. ``seers`` has the indices of
-    the ops that saw a value with only one write, in order of completion.
+    ``maker[v]`` is the index of the write of ``v`` if ``v`` was written exactly once, else -1.
+    ``seers`` has the indices of the ops that saw such a value, in order of completion.
     """
     answered = np.flatnonzero((kind == _WRITE) & (outcome == OK))
     seen, at = np.unique(sees[seers], return_index=True)

@@ -57,12 +57,12 @@ _NONE, _SEEN, _TOLD, _FREE, _IDLE = range(5)
 def decide_keys(rows: Rows, initial: int | None = None) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its counter are linearizable.
 
-    The algorithm covers reads, and increments that are not negative. Increments that do not return
-    the new value must all add the same amount. That does not matter if the other increments alone
-    account for every rise between observed values.
+    The algorithm covers reads, and increments that are not negative. Some increments return the new
+    value and some do not. If the latter are needed to explain a rise, they must all add the same
+    amount; otherwise the key is left undecided.
 
-    Correctness: The counter only grows, so the operations that returned its value (the *sum*) are
-    ordered by that value. One pass checks that this order agrees with real time.
+    Correctness: Call the value of the counter its *sum*. It only grows, so the operations that
+    returned a sum are ordered by it. One pass checks that this order agrees with real time.
 
     Between two neighboring sums there is a *gap*, unless an increment that returned its sum leads
     from one to the other. Each gap needs a known number of the increments that returned no sum. The
@@ -311,11 +311,12 @@ def _in_time(sums, earliest, latest, invoked, completed, named):  # type: ignore
 def _fill(  # type: ignore[no-untyped-def]
     low, high, role, outcome, invoked, completed, unit, sums, link, earliest, latest, named, level
 ):
-    """Assign the increments that returned nothing to the gaps between observed counter values.
+    """Explain each rise of the counter by increments that did not return the new value.
 
-    ``sums`` has the observed values, ascending. ``level`` receives each increment's sort key in the
-    linearization: ``2 * p + 1`` for the gap after ``sums[p]``. Return ``_FINE``, or an error code
-    if no assignment was found.
+    ``sums`` has the observed values, ascending. If they are 2 and 5, and ``unit`` is 1, three such
+    increments must fit into the *gap* between them. For an increment placed in the gap after
+    ``sums[p]``, set its entry in ``level`` (its rank in the linearization) to ``2 * p + 1``. Return
+    ``_FINE``, or an error code if no placement was found.
     """
     gaps = sums.size
     # Each gap gets the last invocation among the operations before it, and the first completion

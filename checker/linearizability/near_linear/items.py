@@ -37,7 +37,12 @@ FOREVER if the item was never taken.
 """
 
 FINE, PHANTOM, TAKEN_TWICE, EARLY, AMBIGUOUS, FOREIGN, ORDER, EMPTY, UNTAKEN, SEARCH = range(10)
-"""Codes for what a kernel found on a key; each type of container uses some of them."""
+"""The result codes of checking one queue, stack or priority queue.
+
+FINE means that no violation was found. AMBIGUOUS, FOREIGN and SEARCH mean undecided; ``REASONS``
+says why. The others are violations: see ``HINTS``, and for ORDER (items left in the wrong order),
+EMPTY (wrongly found empty) and UNTAKEN (an item was skipped), the module of each data type.
+"""
 
 REASONS: Final = {
     AMBIGUOUS: "cannot tell which enqueue a dequeued item came from: several had that value",
@@ -59,7 +64,7 @@ def pair(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, completed, argument, result,
     maker, taker, items, empties, unsure, named,
 ):  # fmt: skip
-    """Match each put with the take of the same item, for the key with the rows ``low:high``.
+    """Match each enqueue (put) in the rows ``low:high`` with the dequeue (take) of the same item.
 
     Fill ``items`` in the order of the puts, ``empties`` with the takes that found nothing, and
     ``unsure`` with the indeterminate takes. Leave out indeterminate puts of items that nobody
@@ -67,7 +72,8 @@ def pair(  # type: ignore[no-untyped-def]
     value; they must be filled with -1, and are reset to -1 afterwards.
 
     Returns:
-        A result code, and the numbers of entries filled in ``items``, ``empties`` and ``unsure``.
+        A code, and the numbers of entries filled in ``items``, ``empties`` and ``unsure``. The code
+        is ``FINE`` or a key of ``REASONS`` or ``HINTS``. The ops at fault are written to ``named``.
     """
     code, many, empty, jokers = FINE, 0, 0, 0
     for at in range(low, high):
@@ -219,7 +225,7 @@ def answer_of(
 
 
 def moments_without(rows: Rows, items: Int64s, empties: list[int]) -> Int64s:
-    """Return the earliest time at which each dequeue in ``empties`` can have found nothing."""
+    """Return the first moment in each dequeue of ``empties`` at which the queue may be empty."""
     bounds = np.empty((2, items.shape[1]), dtype=np.int64)
     count = stretches(items, items.shape[1], bounds)
     return np.array([gap_from(int(rows.invoked[at]), bounds, count) for at in empties], np.int64)

@@ -120,7 +120,10 @@ class Numbers:
         self._plain = dict(zip(self._values, self._numbers, strict=True))
 
     def of(self, elements: Sequence[Scalar]) -> Int64s:
-        """Return the index of each element in ``Rows.values``, or -1 if this map lacks it."""
+        """Translate ``elements`` into indices into ``Rows.values``.
+
+        An element gets -1 unless its index is among the ``numbers`` given to the constructor.
+        """
         if is_plain(self._kinds.union(map(type, elements))):
             found = [self._plain.get(element, -1) for element in elements]
         else:
@@ -169,9 +172,9 @@ def _answer(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> 
 def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) -> Clash:
     """Build the proof of a violation; ``code`` is its kind, and ``core`` has the ops at fault.
 
-    The evidence must stand on its own, so it gets more ops. If any read saw the appends in
-    ``core``, one such read is added. Then every element that a read in the evidence shows gets its
-    append.
+    Add the ops that a person needs to verify the proof. First add a read that saw the appends in
+    ``core``, if there is one. Then, for each read in the proof, add the appends of its elements.
+    ``place`` has the length that each read saw, and the list position of each append.
     """
     named = [at for at in core if at >= 0]
     low, high = rows.span(key)

@@ -250,11 +250,12 @@ def _owners(  # type: ignore[no-untyped-def]
 
 @jit
 def _count(low, high, kind, token, lock, permits, named, moment, change):  # type: ignore[no-untyped-def]
-    """Check that at most ``permits`` are held at once, and that fencing tokens grow.
+    """Check that the number of held permits never exceeds ``permits``, and fencing tokens grow.
 
-    Each op takes effect at its ``moment``, and adds its ``change`` to the permits held. Return
-    ``_FINE``, ``_FULL`` (too many held), ``_TOKENS`` (a token did not grow), or another code if the
-    tokens cannot be judged.
+    Op i takes effect at the time ``moment[i]``, and adds ``change[i]`` to that number. Return
+    ``_FINE``, a violation (``_FULL``: too many held; ``_TOKENS``: a token did not grow), or a
+    reason to give up (``_FOREIGN``: a token is no integer; ``_TIED``: two acquires are
+    simultaneous).
     """
     order = np.empty(high - low, dtype=np.int64)
     many = 0

@@ -56,19 +56,18 @@ _HINTS: Final = {
 def decide_keys(rows: Rows) -> list[Answer[Clash]]:
     """Decide for each key whether the operations on its FIFO queue are linearizable.
 
-    The algorithm covers histories in which each item that came out went in once. Enqueues and
-    dequeues may be indeterminate, and dequeues may find nothing. A key that has both indeterminate
-    dequeues and dequeues that found nothing may be left undecided.
+    The algorithm covers histories in which every dequeued value was enqueued only once. Enqueues
+    and dequeues may be indeterminate, and dequeues may find nothing. A key that has both
+    indeterminate dequeues and dequeues that found nothing may be left undecided.
 
-    Correctness: Items leave in the order in which they entered. So item a precedes item b if real
-    time orders their enqueues or their dequeues that way. Each of these two relations is an
-    interval order: given a < b and c < d, also a < d or c < b. So every cycle of "precedes" can be
-    shortened to two items, and an order exists unless some item went in before another and came out
-    after it.
+    Correctness: Write a < b if real time puts the enqueue of item a before that of b, or its
+    dequeue before that of b. A FIFO order exists unless < has a cycle. If a < b and c < d both come
+    from enqueues (or both from dequeues), then a < d or c < b, as for any time intervals. Either is
+    a shortcut through a cycle with both steps. So a shortest cycle has just one step of each kind:
+    some item went in before another and came out after it.
 
-    A dequeue that found nothing needs a moment at which no item has to be in the queue. Such a
-    moment divides the items into those that are gone and those to come, and none of the latter
-    precedes one of the former.
+    A dequeue that found nothing needs a moment at which no item has to be in the queue. Each item
+    can then be placed wholly before or wholly after that moment, without contradicting <.
 
     If an item was never seen to leave, but an item behind it was, an indeterminate dequeue must
     have removed it. That dequeue has a deadline: it must have begun before any later item's dequeue
@@ -156,11 +155,14 @@ def _needy(items: Int64s, found_nothing: Int64s) -> tuple[list[int], list[int], 
 
 
 def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
-    """Guess that the indeterminate dequeues removed the items that had to leave soonest.
+    """Guess which item each indeterminate dequeue removed.
 
-    Return, like ``pair_part``, the array of items, the dequeues that found nothing, and the
-    indeterminate dequeues. A dequeue that the guess uses is left out of the last list, and is
-    recorded as its item's dequeue (``items[TAKE]``).
+    If nobody received item a, but item b behind it was dequeued, then a must have left by that
+    time. The earliest indeterminate dequeues are matched to the items with the earliest such
+    deadlines.
+
+    Return (``items`` with these matches filled in, the dequeues that found nothing, the
+    indeterminate dequeues that remain unmatched). ``items`` has one column per item: see ``PUT``.
     """
     items, empties, unsure = pair_part(rows, key)
     found_nothing = np.stack((rows.invoked[empties], rows.completed[empties]))
@@ -172,9 +174,9 @@ def _supposed(rows: Rows, key: int) -> tuple[Int64s, list[int], list[int]]:
 
 
 def _is_explained(rows: Rows, key: int) -> bool:
-    """Return whether the guess of ``_supposed`` about indeterminate dequeues explains all answers.
+    """Guess which items the indeterminate dequeues took; return whether that explains all answers.
 
-    False does not prove a violation, since another guess may explain them.
+    ``_supposed`` makes the guess. False does not prove a violation, since another guess may work.
     """
     items, empties, unsure = _supposed(rows, key)
     many, named = items.shape[1], np.empty(4, dtype=np.int64)

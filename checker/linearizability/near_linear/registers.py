@@ -287,14 +287,14 @@ def _walk(  # type: ignore[no-untyped-def]
     A *chain* is a write, the compare-and-sets that build on it, and the reads of their values. For
     example: write 1, read 1, cas 1 to 2, read 2. Real time must not contradict that order.
 
-    Each chain is summarized in ``zones``, in the column of its last op to be invoked:
+    The output ``zones`` has one column per op. Rows 0 to 2 describe a whole chain, and are set in
+    the column of the op that began last in that chain:
 
-    - Row 0: the chain's first op to complete. In all other columns, this row holds -2.
+    - Row 0: the chain's first op to complete (-2 in columns that describe no chain).
     - Row 1: the time of that completion.
-    - Row 2: the chain's write.
+    - Row 2: the chain's write. The initial value counts as written by op -1 at the time ``START``.
 
-    The initial value counts as written by op -1 at the time ``START``. Every op that wrote a value
-    also gets its chain's write in row 3, and its own position in the chain in row 4.
+    Rows 3 and 4 are set for each write and cas: its chain's write, and its position in the chain.
     """
     seen, claim = scratch[_SEEN], scratch[_CLAIM]
     earliest, latest = scratch[_EARLIEST], scratch[_LATEST]
@@ -400,8 +400,9 @@ def _place(  # type: ignore[no-untyped-def]
 ):  # fmt: skip
     """Fill ``point`` with a four-part sort key for each op; sorting by it gives a linearization.
 
-    A *chain* is a write and the ops that depend on its value; these stay together. It is *forward*
-    if it spans a period, because one of its ops completed before another began. The key is:
+    A *chain* is a write and the ops that depend on its value; these stay together. If all its ops
+    overlap, a chain can happen in one instant. Otherwise it spans a period, and is called *forward*
+    (Gibbons & Korach's term). The four parts are:
 
     1. The chain's time: its first completion if it is forward, else its last invocation. If that
        invocation falls within the period of a forward chain, the end of that period is used.

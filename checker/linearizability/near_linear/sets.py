@@ -36,7 +36,7 @@ UNSEEN: Final = -1
 ODD: Final = -2
 """A marker from the function ``places``: the read is impossible for a set that only grows.
 
-Either its answer is malformed, or it lacks an element that a read of no larger size returned.
+Either its answer is malformed, or it conflicts with another read, as {a, c} does with {a, b}.
 """
 
 _CALLS: Final = ("add", "read", "remove", "contains")
@@ -83,16 +83,20 @@ def decide_keys(rows: Rows) -> list[Answer[Clash]]:
 
 
 def places(rows: Rows) -> tuple[Int64s, Int64s]:
-    """Number the sets that reads returned, from small to large, and match each op to one of them.
+    """Sort the sets that reads returned by size, and find the place of each op in that order.
 
     Each key is treated separately. Return two arrays with one entry per op, ``place`` and
-    ``fresh``. For example, if reads returned {a} and {a, b, c}, these sets get the numbers 0 and 1.
+    ``fresh``. For example, if reads returned {a} and {a, b, c}:
 
-    - For a read, ``place`` is the number of its set. It is ``ODD`` if the answer is malformed or
-      lacks an element of the previous set. ``fresh`` counts the elements that the previous set
-      lacks: 2 for {a, b, c}.
-    - For an add, ``place`` is the number of the first set with its element: 1 for "add b".
-    - If there is no such set, and for all other ops, ``place`` is ``UNSEEN``.
+        op              place   fresh
+        add a           0               a first appears in set 0
+        read {a}        0       1       set 0 has one new element
+        add b           1               b first appears in set 1
+        read {a, b, c}  1       2       set 1 has two new elements
+        add d           UNSEEN          no read saw d
+
+    A read has the place ``ODD`` if it is malformed or lacks an element of the set sorted before it.
+    Ops other than adds and successful reads have the place ``UNSEEN``.
     """
     place, fresh = np.full((2, rows.row.size), UNSEEN, dtype=np.int64)
     kind = rows.kinds(*_CALLS)
@@ -157,9 +161,9 @@ def _members(answer: Value, plain: bool) -> frozenset[Any] | None:
 def decide_placed(rows: Rows, place: Int64s, fresh: Int64s) -> list[Answer[Clash]]:
     """Decide for each key whether its set is linearizable, given the result of ``places``.
 
-    That function numbers the sets that reads returned, by size. ``place`` has the number of the set
-    that each read returned, or that first shows each add. ``fresh`` says how many elements each
-    read has that the previous set lacks.
+    Both arrays have one entry per op. If reads returned {a} and {a, b, c}, then "add a" and the
+    first read have ``place`` 0; "add b", "add c" and the second read have ``place`` 1. ``fresh``
+    counts the new elements in each read: here 1 and 2.
     """
     kind, truth = rows.kinds(*_CALLS), _truths(rows)
     codes = np.zeros(rows.keys, dtype=np.int64)
@@ -336,16 +340,15 @@ def _sort_out(  # type: ignore[no-untyped-def]
     low, high, kind, outcome, invoked, argument, truth, place, fresh,
     by_value, level, named, moment, step,
 ):  # fmt: skip
-    """Give each op on a set without removals a rank, in the order that the reads impose.
+    """Assign ranks to the ops on a set without removals, in the order that the reads impose.
 
-    Suppose that reads returned n distinct sets, numbered from 0 by size. Return (code, n), where
-    the code is ``_FINE`` or an error code. Each op's rank is written to ``level``:
+    The ranks are written to ``level``. For example, if reads returned {a} and {a, b}:
 
-    - 2p for an add whose element first appears in set p, and 2p + 1 for a read of set p.
-    - 2n for any other add that happened, and 2n + 1 for all remaining ops.
+        0: add a    1: read {a}    2: add b    3: read {a, b}
+        4: adds that happened but that no read shows    5: all other ops
 
-    Rows 0 to 2 of ``by_value`` are filled too: per element, its add, a lookup that found it, and a
-    lookup that missed it.
+    Rows 0 to 2 of ``by_value`` receive, for each element, its add, a "contains" call that found it,
+    and one that did not. Return (``_FINE`` or an error code, the number of distinct sets read).
     """
     adder, found, missed = by_value[0], by_value[1], by_value[2]
     sets = 0

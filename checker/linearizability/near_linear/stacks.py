@@ -117,15 +117,17 @@ def _violation(rows: Rows, key: int, code: int, named: list[int]) -> Clash:
 
 
 def _unstacked(items: Int64s) -> tuple[Int64s, Int64s, Int64s]:
-    """Find a legal order of pushes and pops, or a group of items that has no such order.
+    """Find a legal order of pushes and pops, or some items that have no such order.
 
-    A *group* is the items of one period during which the stack cannot be empty. Return three
-    arrays:
+    Return three arrays:
 
-    1. The steps in order: ``item + 1`` for a push, ``-1 - item`` for a pop.
-    2. On failure, a group in which no item can be the bottom one. Empty on success.
-    3. One time per step, used to fit in the pops that found nothing. A push onto an empty stack has
-       the time at which its group's period begins; other steps have the placeholder ``START``.
+    1. The pushes and pops in order. Item i is pushed by ``i + 1`` and popped by ``-(i + 1)``, so
+       [1, 2, -2, -1] means push item 0, push item 1, pop item 1, pop item 0.
+    2. The items that cannot be ordered, because none of them can lie at the bottom. Empty on
+       success.
+    3. A timestamp for each entry of the first array. For a push onto an empty stack, it is the last
+       moment at which the stack can still be empty; for other entries, it is ``START``. The caller
+       uses these to place the pops that found nothing.
     """
     held = np.flatnonzero(items[PUT_BY] < items[TAKE_FROM])
     held = held[np.argsort(items[PUT_BY, held], kind="stable")]
@@ -210,9 +212,9 @@ def _held(items, many):  # type: ignore[no-untyped-def]
 def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
     """Order the pushes and pops: pick an item that can lie at the bottom, then order the rest.
 
-    ``items`` comes from ``_held``; ``items[PUT, i]`` becomes -1 once item i is picked. ``steps``
-    and ``since`` receive results 1 and 3 of ``_unstacked``. Return (number of steps, 0, 0), or on
-    failure (number of steps, low, high): no unpicked item in ``low:high`` can lie at the bottom.
+    Fill ``steps`` with the order (``i + 1`` pushes item i, ``-i - 1`` pops it), and ``since`` with
+    times (see ``_unstacked``). Picking item i sets ``items[PUT, i]`` to -1. Return (step count,
+    low, high): no unpicked item in ``low:high`` can lie at the bottom; both are 0 on success.
     """
     many = items.shape[1]
     covered = np.zeros(many + 1, dtype=np.int64)

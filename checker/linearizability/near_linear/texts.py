@@ -35,17 +35,18 @@ _APART: Final = "a string was appended only once, but reads show it after two di
 _STALE: Final = "the read misses an earlier, completed update that nothing had overwritten"
 
 _TWICE: Final = -1
-"""Stands in for the index of the op that wrote or appended a string, if that is ambiguous.
+"""A marker used instead of an op's index when several ops could have supplied a piece of text.
 
-This applies to the empty string, and to a string that was written or appended twice.
+It marks a piece that was written or appended twice, and the empty string, which fits anywhere.
 """
 
 
 class _Made(NamedTuple):
-    """The write or append that produced a string; a read returned that string or an extension.
+    """One step in the making of a string that was read, such as appending "b" to "a".
 
-    ``row`` is the index of the write or append, and ``reader`` the index of the read. ``before`` is
-    the string that the append extended, or None for a write.
+    ``row`` is the index of the write or append. ``before`` is the string that it extended ("a"), or
+    None for a write. ``reader`` is the index of a read that reveals this step, say by returning
+    "ab" or "abc".
     """
 
     row: int

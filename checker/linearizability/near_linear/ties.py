@@ -35,11 +35,12 @@ def touching(rows: Rows) -> Int64s:
 def spread(rows: Rows, keys: Sequence[int]) -> Rows:
     """Replace timestamps by ranks, so that each op ends strictly before its process's next op.
 
-    Only the ops on ``keys`` are returned. Events at the same time are ranked in this order:
-    invocations, then completions, then the invocations of processes whose previous operation ended
-    at that time. If such an op takes no time, its completion follows, and the pattern repeats. An
-    operation that preceded another still does. As a side effect, if an op ends just as another
-    process's op begins, the two may become ordered as well.
+    Only the ops on ``keys`` are returned. For example, if one process runs ops in [0, 5] and [5,
+    9], they become [1, 2] and [3, 4]. An op that preceded another still does.
+
+    At equal times, invocations normally rank before completions, so that the ops stay concurrent.
+    The invocation at time 5 above is the exception. As a side effect, it also ranks after the
+    completions of other processes at time 5.
     """
     pieces = [np.arange(*rows.span(key)) for key in keys]
     sizes = [piece.size for piece in pieces]
@@ -68,10 +69,11 @@ def spread(rows: Rows, keys: Sequence[int]) -> Rows:
 def _levels(starts, invoked, completed, process, processes, level):  # type: ignore[no-untyped-def]
     """Fill ``level`` with a tie-breaker that orders each invocation among simultaneous events.
 
-    It is normally 0, and a completion counts as 1. If an op began at the very moment at which its
-    process's previous op ended, it gets 2, so that it sorts after that completion. If the previous
-    op took no time, the count goes on: 4, 6, and so on. Return for each key whether any op got more
-    than 0.
+    The caller gives completions the level 1, so the default of 0 sorts an invocation before them.
+    If a process runs ops in [0, 5], [5, 5] and [5, 9], their invocations get the levels 0, 2 and 4,
+    so that each sorts after the previous op's completion (levels 1 and 3).
+
+    Return an array with one flag per key: true if any op on that key got a level above 0.
     """
     touched = np.zeros(starts.size - 1, dtype=np.bool_)
     latest = np.full(processes, -1, dtype=np.int64)

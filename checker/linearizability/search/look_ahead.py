@@ -50,7 +50,10 @@ class LookAhead:
         """A bitmask of the writes in flight whose value no operation reads or expects."""
 
     def invoked(self, op: Op, bit: int) -> None:
-        """Note the invocation of an op that will be answered; ``bit`` now stands for that op."""
+        """Note the invocation of an op that will be answered.
+
+        ``bit`` is a power of two that represents ``op`` in the search's bitmasks until it returns.
+        """
         demand = self._demands.get(self._found(op))
         if demand is not None:
             demand.to_come -= 1

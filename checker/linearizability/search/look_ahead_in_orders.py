@@ -36,9 +36,10 @@ def with_look_ahead(model: Model[Any], ops: Sequence[Op]) -> Model[Any]:
 
 
 class _LookAheadList(AppendList):
-    """A list model that refuses an append if it contradicts the longest answer of any read.
+    """A list model that refuses appends in an order that some read will contradict.
 
-    A list only grows, so each of its states is a prefix or an extension of that answer.
+    If the longest list ever read is [1, 2], the first append must be 1 and the second must be 2,
+    because a list only grows. After that, any append is allowed.
     """
 
     def __init__(self, ops: Sequence[Op]) -> None:

@@ -7,12 +7,12 @@ it is extended to include it, possibly after other operations.  An operation is 
 invocation to its return.  An *observer*, such as a read, changes no state; a *mutator* may.  These
 rules keep the set small:
 
-1. A configuration holds only what is open: the state, which open mutators have taken effect,
-   which open observers still wait for a state that fits their answer (*owed*), and how many
-   indeterminate operations of each kind were *used*.  So memory is O(window), where the window
-   is what is open at one time, and not O(n).
-2. Observers are linearized as soon as the state agrees with their answer.  Nothing is lost: they
-   change no state, and everything before them is already linearized.
+1. A configuration consists of the state, the open mutators that have taken effect, the open
+   observers that still wait for a state that fits their answer (*owed*), and the number of
+   indeterminate operations of each kind that have taken effect (*used*).  So memory depends on
+   how many operations are open at one time, not on the length of the history.
+2. Observers are linearized as soon as the state agrees with their answer.  Waiting could not help:
+   they change no state, and everything before them is already linearized.
 3. Indeterminate operations with equal calls are interchangeable, so they are counted.  One that
    would not change the state is not used.
 4. Let A and B have the same state and the same mutators linearized. B is dropped if A has
@@ -85,7 +85,7 @@ class Stretch(Protocol):
 
     @property
     def ops(self) -> Sequence[Op]:
-        """Return the ops, sorted by index; one that may take effect outside is indeterminate."""
+        """Return the ops by index; one that may fall outside the interval is made indeterminate."""
         ...
 
     @property
@@ -103,12 +103,12 @@ class Stuck(NotLinearizable):
     """A search's proof of a violation: no configuration was left when ``op`` returned.
 
     Attributes:
-        op: The operation at which the search stopped. If the search used later answers to prune,
-            the impossible answer may be a later one.
+        op: The operation at which the search stopped. Its own answer may be fine: a search that
+            looks ahead stops as soon as it sees that a later answer cannot be explained.
         explained: Number of operations that had completed before ``op``.
         dead_ends: States that were possible at that moment, and why ``op`` fits none of them.
         counted: A proof that a value appeared more often than it was written, if one was found.
-        nearby: A time interval that is impossible by itself, if the violation was found that way.
+        nearby: An excerpt of the history that is not linearizable by itself, if one was found.
         all_ends: True if ``dead_ends`` covers all states that were possible.
     """
 
@@ -121,7 +121,7 @@ class Stuck(NotLinearizable):
 
 
 _LANE: Final = 24
-"""The width in bits of each counter of used indeterminate ops that ``_Entry.used`` packs."""
+"""Bits per counter in ``_Entry.used``, which counts the linearized ops of each ``_Kind``."""
 
 _COMPARED_AT_ONCE: Final = 32
 """Comparing this many pairs of configurations costs as much budget as making one new one."""
@@ -227,8 +227,8 @@ class OpenSearch(Generic[State]):
 class _Kind:
     """Indeterminate operations with equal calls, which are interchangeable.
 
-    An op that began just as its process's previous op ended must wait for that op, so it gets a
-    ``_Kind`` to itself. ``after`` is the bit that stands for the op to wait for, or 0 if none.
+    Exception: an op that began just as its process's previous op ended must still follow that op,
+    so it is a kind by itself. ``after`` is then the previous op's bit in ``_Search._bits``, else 0.
     """
 
     number: int
@@ -288,17 +288,17 @@ class _Search(Generic[State]):
         self._budget = budget
         self._traced = traced
         self._explored = 0
-        """The budget spent so far, in configurations; comparing them is charged as well."""
+        """The work so far: 1 per configuration made, 1 per ``_COMPARED_AT_ONCE`` comparisons."""
         self._look_at_clock = _LOOKS_AT_CLOCK_EVERY
         self._frontier: _Frontier[State] = {(model.initial, 0): [_Entry(0, 0, None)]}
         self._open: dict[int, Op] = {}
-        """Maps each bit in use to the op in flight that it stands for; all will complete ok."""
+        """The ops in flight whose outcome is ok, keyed by their bits in the search's bitmasks."""
         self._mutators: dict[int, Op] = {}
         self._observers: int = 0
         self._tied = tied
         """True if some op may begin at the very instant at which its process's last op ends."""
         self._after: dict[int, int] = {}
-        """Maps an op's bit to that of its process's previous op, if no time lies between them."""
+        """Maps op B to op A (as bitmask bits) if a process began B the instant that A ended."""
         self._bits: dict[int, int] = {}
         """Maps the index of each op in flight to the bit that stands for it in bitmasks."""
         self._kinds: dict[Hashable, _Kind] = {}
@@ -318,7 +318,7 @@ class _Search(Generic[State]):
         return Linearizable(lambda: _as_array(_order(trail)), self._explored)
 
     def complete(self, op: Op, returned: int) -> Stuck | Undecided | None:
-        """Do the work of ``OpenSearch.complete``; ``returned`` ops have completed before."""
+        """Handle the completion of ``op``; ``returned`` is the number of earlier completions."""
         self._explored, self._look_at_clock = 0, _LOOKS_AT_CLOCK_EVERY
         return self._complete(op, returned)
 
@@ -489,7 +489,7 @@ class _Search(Generic[State]):
         return sum(bit for bit in _bits_of(hidden) if self._is_ready(bit, linearized))
 
     def _settle(self, state: State, done: int, entry: _Entry, owed: int) -> _Entry:
-        """Linearize the waiting reads (bitmask ``owed``) that fit; return ``entry`` updated."""
+        """Return ``entry`` after linearizing each read in ``owed`` whose answer fits ``state``."""
         progress = True
         while owed and progress:
             progress = False

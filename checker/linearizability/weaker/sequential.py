@@ -142,7 +142,7 @@ class _Search(Generic[State]):
         return at
 
     def blocked(self) -> list[Op]:
-        """Return each unfinished process's next op, after the longest order that was found."""
+        """Return each unfinished process's next op at the search's farthest point."""
         assert self.farthest is not None, "run() must be called first"
         return [
             program[done]

@@ -52,10 +52,10 @@ EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
 
 _SEARCHES: Final = 50
-"""Roughly how many passes over the graph the search makes; ``engine`` needs such an estimate."""
+"""Roughly how often ``find_cycles`` traverses the graph; used to decide if compiling pays off."""
 
 _WORK_MAX: Final = 30
-"""The work limit, in passes over the edges, for finding further or shorter cycles of a class."""
+"""The work limit, in graph traversals, for more or shorter examples of an anomaly already found."""
 
 _WORK_UNLIMITED: Final = 1 << 55
 
@@ -85,12 +85,12 @@ def find_cycles(
     wanted: Iterable[str],
     deadline: Deadline,
 ) -> Cycles:
-    """Find at least one cycle of every class that the graph has, short ones first.
+    """Find example cycles for the anomalies in a dependency graph, short ones first.
 
-    A *class* is the set of cycles that show one anomaly, such as G1c. Searches that would add
-    nothing are skipped. Once a class has a cycle without process or realtime edges, its "-process"
-    and "-realtime" variants are skipped. An anomaly beyond Adya's is searched for only if it would
-    rule out a further consistency model. Fractured reads are always searched for.
+    A *class* is the set of cycles that show one anomaly, such as G1c. Each class in the graph gets
+    at least one example, with two exceptions. If there is a plain G1c, say, G1c-process and
+    G1c-realtime are skipped. And an anomaly other than G0 to G2 or a fractured read is skipped if
+    the anomalies found so far already rule out every consistency model that forbids it.
 
     Args:
         graph: The dependencies, with process and realtime edges.
@@ -142,7 +142,7 @@ class _Region:
         return np.flatnonzero(is_of_kinds(self.kind, [*kinds, ON]))
 
     def within_components(self, edges: NDArray[np.intp], kind: int) -> Int64s:
-        """Keep only the given edges; return those of the given kind that still lie on a cycle."""
+        """Return the edges of this kind that lie on a cycle made only of ``edges``."""
         _, component = components(self.nodes, self.src[edges], self.dst[edges])
         inside = edges[component[self.src[edges]] == component[self.dst[edges]]]
         chosen: Int64s = inside[self.kind[inside] == kind].astype(np.int64)
@@ -161,14 +161,14 @@ class _Region:
         return chosen
 
     def layered(self, after_write: Sequence[int], extras: Sequence[int]) -> Int64s:
-        """Return the rw edges that lie on a cycle in which each rw edge follows an allowed edge.
+        """Return the rw edges of cycles in which only certain kinds of edge precede an rw edge.
 
-        ``after_write`` lists the allowed kinds of edges. For example, allowing all but rw finds the
-        cycles without two rw edges in a row. Cycles consist of ww, wr and rw edges, and of the
-        kinds in ``extras`` (process, realtime).
+        ``after_write`` lists those kinds. If it has every kind but rw, for example, the cycles are
+        those without two rw edges in a row. Cycles consist of ww, wr and rw edges, and of the kinds
+        in ``extras`` (process, realtime).
 
-        The test runs on a graph with two copies of each node. Allowed edges enter the first copy,
-        all others enter the second, and rw edges leave only from the first.
+        Each node is split in two, to remember how it was entered: by a kind in ``after_write``, or
+        by another kind. Only the first copy keeps its outgoing rw edges.
         """
         edges = self.of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]

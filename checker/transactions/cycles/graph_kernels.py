@@ -150,17 +150,17 @@ def walk_home(
     way: Array,
     queues: Array,
 ) -> tuple[int, int, int]:
-    """Find a shortest cycle that begins with edge ``first`` and that an automaton accepts.
+    """Find a shortest cycle that begins with edge ``first`` and matches a pattern like "one rw".
 
-    The search is breadth first over *places*, ``node * states + state``, from state 0 to a state
-    marked in ``accepts``. It avoids ``banned`` nodes. Only transactions add to the length; other
-    nodes are marked in ``auxiliary``. The rows of ``edges`` are source, target, kind and key.
-    An edge of kind c takes the automaton from state s to ``table[s, c]``; -1 forbids the edge.
-    A ww edge on the key of ``first`` counts as kind ``SAME_KEY``, if ``table`` has that column.
-    For each place p that is reached, ``way[0, p]`` is set to its distance and ``way[1, p]`` to the
-    ``edge * states + state`` that led to it (-1 at the start). ``queues[2]`` lists these places.
-    Return the place where the cycle ends (-1 if no cycle has ``length_max`` edges or fewer), the
-    number of edges examined, and the number of places reached.
+    The pattern is an automaton: it starts in state 0, an edge of kind c takes it from state s to
+    ``table[s, c]`` (-1: forbidden), and ``accepts`` marks its final states. The search is breadth
+    first over *places*: (node, state) pairs, packed as ``node * len(table) + state``. It avoids
+    ``banned`` nodes, and ``auxiliary`` nodes add no length. Node u's outgoing edges are
+    ``order[start[u] : start[u + 1]]``; ``edges`` has the rows source, target, kind and key.
+
+    Return the cycle's last place (-1 if none is within ``length_max``), and the numbers of edges
+    examined and places reached. ``queues[2]`` receives those places. ``way`` receives each one's
+    distance, and the (edge, state) that led to it, packed likewise (-1 at the start).
     """
     states, same_key = table.shape[0], table.shape[1] > SAME_KEY
     distance, parent = way[0], way[1]
@@ -184,7 +184,7 @@ def walk_home(
                 work += 1
                 column = edges[2, e]
                 if same_key and (column in (WW, WW_INFERRED)) and edges[3, e] == edges[3, first]:
-                    column = SAME_KEY
+                    column = SAME_KEY  # Some patterns single out ww edges on the key of ``first``.
                 after = table[state, column]
                 v = edges[1, e]
                 if after < 0 or (banned[v] and v != edges[0, first]):

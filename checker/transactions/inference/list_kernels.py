@@ -328,12 +328,11 @@ def link_list_reads(
     source_slot: Array,
     source_txn: Array,
 ) -> tuple[int, int]:
-    """Add the wr and rw edges of all reads of lists; the arrays already hold ``edges`` edges.
+    """Add the wr and rw edges of reads of lists; return (total edges, reads saved for later).
 
-    A read depends (wr) on the writer of the last element that it saw, not counting its own
-    transaction's appends. A read that saw every known element precedes (rw) all appends that nobody
-    saw. Those rw edges are left to ``link_fans``: the reader's key and transaction go into
-    ``source_slot`` and ``source_txn``. Return the total number of edges and of such readers.
+    If a key's longest read is [1 2], a read of [1] follows the append of 1 (wr) and precedes that
+    of 2 (rw). A read of all of [1 2] precedes every append that nobody saw. Such a read is saved in
+    ``source_slot`` (its key) and ``source_txn``, and ``link_fans`` adds its rw edges later.
     """
     sources = 0
     for t in range(len(offset) - 1):

@@ -110,10 +110,9 @@ def link_register_reads(
 ) -> tuple[int, int, int]:
     """Add wr edges, and record who read each version and which versions replaced it.
 
-    A *slot* is a version's number, or ``versions + k`` for the initial state of key k. The
-    ``source_*`` arrays get (slot, reader) for each read of a key that the reader had not yet
-    written. The ``target_*`` arrays get (slot, new version) if a reader then overwrote what it
-    read. Return the numbers of edges, of source pairs and of target pairs.
+    If transaction T first reads version 3 of a key and then writes version 5, the ``source_*``
+    arrays get (3, T) and the ``target_*`` arrays get (3, 5). The initial state of key k counts as
+    version ``versions + k``. Return three counts: edges, source pairs and target pairs.
     """
     edges = 0
     sources = 0

@@ -42,9 +42,8 @@ _NO_KEYS: Final = np.empty(0, dtype=np.int32)
 class _Successions:
     """Pairs of register values whose order is known: ``slot[i]`` came before ``version[i]``.
 
-    Both arrays hold version numbers. A key's initial state has none, so the numbering is extended:
-    with 10 versions, 12 is the initial state of key 2. The code calls these extended numbers
-    *slots*.
+    Both arrays hold version numbers, but ``slot`` can also name a key's initial state. If the
+    written versions are 0 to 9, then 10 is the initial state of key 0, 11 that of key 1, and so on.
     """
 
     slot: Int32s
@@ -195,7 +194,10 @@ def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
 
 
 def _by_one_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
-    """Return for each i whether one transaction wrote the versions ``slots[i]``, ``later[i]``."""
+    """Return, for each pair of versions, whether the same transaction wrote both.
+
+    Pair i is ``slots[i]`` and ``later[i]``. A key's initial state has no writer, so it gives False.
+    """
     writer, txn_of = inferred.writes.writer, inferred.writes.txn_of
     versions = len(writer)
     earlier = np.append(writer, np.full(len(inferred.columns.keys), -1, dtype=np.int32))[slots]

@@ -66,8 +66,8 @@ DEMANDS: Final[Mapping[str, Demand]] = {
 _OF_SESSIONS: Final = implied_by("causal")
 """Causal consistency and the models it implies, such as the session guarantees.
 
-In a history of registers, the absence of cycles does not prove these models, because the session
-guarantees are checked directly only on lists.
+A history can violate them without having a forbidden cycle. Lists have separate checks for that.
+Registers have none, so a history of registers needs a search for an order before it can pass.
 """
 
 _NO_CYCLES: Final = frozenset(
@@ -80,7 +80,10 @@ _ANY_ORDER: Final = frozenset(
     for strong in ("", "strong-session-", "strong-")
     for what in ("", "un")
 )
-"""Consistency models that every history without a forbidden cycle satisfies."""
+"""The variants of read committed and read uncommitted, which need no search for an order.
+
+If the check for dependency cycles finds no violation of such a model, the model holds.
+"""
 
 
 class Orders:
@@ -172,11 +175,12 @@ class Orders:
         )
 
     def _cycles_tell(self, demand: Demand) -> bool:
-        """Return whether the absence of forbidden cycles proves that the demanded order exists.
+        """Return whether the check for cycles decides ``demand``, with no search for an order.
 
-        The history must be one of lists. Reads of lists reveal the order of all appends that were
-        seen, so cycles can miss only a problem with appends that nobody saw. Their order matters
-        only if the model forbids concurrent writes to a key, as snapshot isolation does.
+        Call this only if the transactions append to lists. The result is true for serializability.
+        For snapshot isolation, it is true if each key has at most one append that nobody saw. For
+        other models, it is true if they ignore the order in which each process ran its
+        transactions.
         """
         if demand.by == "snapshot":
             unseen = self._accesses.key[~self._accesses.placed]

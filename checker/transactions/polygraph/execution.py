@@ -29,13 +29,16 @@ from hearsay.histories.columns import Int32s, Int64s
 _PATIENCE: Final = 8
 """A bias towards delaying a write, in the search for an order of the transactions.
 
-The search executes transactions in the order in which they ended. Suppose that B would overwrite
-A's value before C has read it. Then B can be delayed until after C, or moved ahead of A. The latter
-needs backtracking, so it is chosen only if the delay would move B more than this many times as far.
+Suppose that B would overwrite A's value before C has read it. The search can move B after C, which
+is cheap, or before A, which needs backtracking. If A is 2 places before B and this bias is 8, the
+search backtracks only if C is more than 16 places after B.
 """
 
 _ASKED_MAX: Final = 10_000
-"""The check whether a blocked write indirectly waits for itself visits at most this many nodes."""
+"""The search for an order of transactions visits at most this many graph nodes per deadlock check.
+
+Example of a deadlock: B may not overwrite a value until C has read it, but C must come after B.
+"""
 
 
 def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run: Any) -> bool:
@@ -81,12 +84,12 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
 
 
 def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, int]]:
-    """Return, for each write that has to wait, a swap of two transactions that would free it.
+    """Return, for each transaction that waits to write a key, a swap that would end its wait.
 
-    ``blocked`` has the graph nodes (starts or commits of transactions) that cannot write a key yet,
-    because another transaction's write is in the way. Each proposal is a pair of nodes (early,
-    late): the start of that other transaction, and the commit of the waiting one. Swaps that agree
-    best with the order in which the transactions ended come first.
+    Suppose that B cannot write x yet, because A got to x first. The swap is to commit B before A
+    starts. It is returned as two graph nodes in their present order: (start of A, commit of B).
+    ``blocked`` has the graph node of each such B. Swaps that agree best with the order in which the
+    transactions ended come first.
     """
     key = state.obstacle[blocked]
     own, holder, writer = plan.txn_of[blocked], state.holder[key], plan.writer[state.current[key]]
@@ -97,7 +100,10 @@ def _turned(plan: Executable, state: State, blocked: Int64s) -> list[tuple[int, 
 
 
 def _learn(plan: Executable, state: State, before: int, after: int) -> None:
-    """Add an edge ``before`` -> ``after`` when backtracking; ``after`` must not be executed yet."""
+    """Make the search execute graph node ``before`` ahead of graph node ``after`` from now on.
+
+    If ``after`` has already been executed, the caller must undo that first.
+    """
     number = state.count[LINKS]
     state.link[number] = before, after
     state.next_after[number], state.link_after[before] = state.link_after[before], number

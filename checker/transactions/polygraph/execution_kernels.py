@@ -80,8 +80,11 @@ class Executable(NamedTuple):
 class State(NamedTuple):
     """The progress of replaying transactions in search of an order that explains all reads.
 
-    A *node* is the start or commit of a transaction. Its *rank* is its position when transactions
-    are sorted by end time. A *link* is an edge between nodes that was learned by backtracking.
+    Each step executes one graph node: the start or the commit of a transaction. Nodes are tried in
+    the order in which their transactions ended; a node's *rank* is its position in that order.
+
+    At a dead end, the replay backs up and adds a rule such as "execute node 7 before node 4". These
+    rules are called *links*.
 
     Attributes:
         count: Four counters. ``count[CURSOR]`` is a rank below which no node is ready. The others
@@ -92,10 +95,11 @@ class State(NamedTuple):
         log: The executed nodes, in order of execution.
         blocked: The nodes whose predecessors are executed, but which must wait to write a key.
         obstacle: The key that blocks each node, or -1.
-        current: The entry (written version) that each key holds now.
-        previous: The entry that each entry replaced.
-        waiting: The number of transactions that have yet to read the current entry of each key.
-        holder: The transaction that has begun and will write each key when it commits, or -1.
+        current: The write whose value each key holds now.
+        previous: The write that each write replaced.
+        waiting: The number of transactions that have yet to read the current value of each key.
+        holder: The owner of each key's write lock, or -1. A transaction locks the keys that it
+            writes from its start until its commit.
         link: Shape (links, 2); the first node of each row must precede the second.
         link_after, link_before: The heads of linked lists: each node's newest outgoing link and
             newest incoming link, or -1.
@@ -278,10 +282,10 @@ def comes_before(
 
 
 def last_reader(plan: Executable, state: State, u: int) -> Any:
-    """Return the position of the last reader for which the write at graph node ``u`` must wait.
+    """Return the rank of the last transaction that has yet to read the value ``u`` would overwrite.
 
-    A write must wait until all readers of the key's current version have been executed. Positions
-    count in the order in which the transactions ended. Return 0 if no reader is left.
+    ``u`` is the graph node of a blocked write. The later a transaction ended, the higher its rank.
+    If no reader is left, return 0, which is also the lowest rank.
     """
     e = state.current[state.obstacle[u]]
     highest = 0

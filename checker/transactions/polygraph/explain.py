@@ -238,11 +238,12 @@ class Reasons:
     def _way(
         self, src: Moment, dst: Moment, *, is_of_knowledge: bool = False
     ) -> tuple[_Edge, ...] | None:
-        """Return the shortest path from ``src`` to ``dst`` (starts or commits), or None.
+        """Return the shortest path of dependencies from ``src`` to ``dst``, or None.
 
-        If ``is_of_knowledge`` is set, the path must oblige ``dst`` to see the writes of ``src``.
-        Under serializability and snapshot isolation, any path does. Under causal consistency it may
-        have only wr and process edges, and under read atomicity only a single such edge.
+        Each end is the start or the commit of a transaction. ``is_of_knowledge`` asks for a path
+        which proves that ``dst`` must see the writes of ``src``. Under causal consistency, this
+        allows only wr and process edges; under read atomicity, only one such edge. Under
+        serializability and snapshot isolation, it makes no difference.
         """
         limited = is_of_knowledge and self._by not in _TOTAL
         ways: dict[Moment, tuple[_Edge, ...]] = {src: ()}
@@ -349,10 +350,10 @@ class Reasons:
         return f"{known}. Yet {_name(against.reader)} {self._missed(first, second)}"
 
     def _known(self, second: _Entry, against: _Against) -> str:
-        """Say how we know that the writer of version ``second`` preceded some other transaction.
+        """Join the phrases of the dependency path ``against.way`` into one clause of a proof.
 
-        ``against`` holds the steps. Example: ``T3 read y from T2 and T4 read z from T3, so T4 must
-        see T2's writes``.
+        Example: ``T3 read y from T2 and T4 read z from T3, so T4 must see T2's writes``. Here T2 is
+        ``second.writer`` and T4 is ``against.reader``. If there is no reader, "so ..." is left out.
         """
         known = listed(against.way)
         if against.reader >= 0:

@@ -1,17 +1,16 @@
-"""The loops over polygraphs; the rules of ``checker.transactions.kernels`` apply.
+"""Kernels that deduce which of two writes to a key came first, because the other order is a cycle.
+
+Example: A and B both wrote x. C read x from A, and y from B, so C comes after B. If B had
+overwritten A's x, then C would also come before B, which is impossible. So B wrote x first, and
+``prune`` adds the edge B -> A.
 
 ``begin[t]`` and ``commit[t]`` are the graph nodes at which transaction t starts and commits. They
-are one and the same node, except under snapshot isolation. All other nodes are *auxiliary*: they
-only bundle edges.
+are the same node, except under snapshot isolation. All other nodes are *auxiliary*: many paths
+share them, which saves edges.
 
-An *entry* is a version that was written; entries are sorted by key. ``writer[i]`` is the
-transaction that wrote entry i, and ``reader[reader_from[i] : reader_from[i + 1]]`` are the others
-that read it.
-
-Example: transactions 0 and 1 both wrote x. Transaction 2 read x from transaction 0, and y from
-transaction 1. Suppose that 0 wrote x first. Then 2 read x before 1 replaced it, so 2 comes before
-1. But 1 comes before 2, which read from it. So 1 wrote x first, and ``prune`` adds an edge from 1
-to 0.
+Writes (*entries* in the code) are sorted by key. ``writer[i]`` is the transaction that made write
+i, and ``reader[reader_from[i] : reader_from[i + 1]]`` are the others that read it. The conventions
+of ``checker.transactions.kernels`` apply.
 """
 
 from __future__ import annotations

@@ -30,9 +30,10 @@ BLOCK_BYTES: Final = 2**28
 Pairs = tuple[Int32s, Int32s]
 """Pairs of transactions, as two arrays."""
 Table = NDArray[Any]
-"""A block of columns of the visibility matrix, which says who must see whose writes.
+"""A slice ``matrix[:, i:j]`` of the matrix that says which transactions must see whose writes.
 
-Each transaction has a row: a bit set in the class ``Bits``, a vector clock in ``Clocks``.
+The whole matrix may not fit into memory. It has a row per transaction. Its columns are transactions
+in ``Bits`` (packed as one bit each), and clients in ``Clocks``.
 """
 
 
@@ -119,9 +120,9 @@ class Bits:
     def overwritten(self, first: int, reach: Table) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-        That follows if someone read B's value although A was in the reader's causal past. Only the
-        readers in one block of columns count: ``first`` and ``reach``, as yielded by
-        ``self.blocks()``.
+        That follows if someone read B's value although A was in the reader's causal past. One call
+        covers only a range of readers: ``reach`` has the causal pasts of the transactions from
+        number ``first`` on. Call this for each ``(first, reach)`` in ``self.blocks()``.
         """
         accesses = self._accesses
         return _listed(
@@ -137,8 +138,8 @@ class Bits:
     def has(one: Int32s, other: Int32s, first: int, reach: Table) -> bool:
         """Return whether transaction ``one[i]`` causally precedes ``other[i]`` for at least one i.
 
-        Only one part of the causal order is consulted: ``first`` and ``reach``, as yielded by
-        ``self.blocks()``. Pairs that this part does not cover are ignored.
+        ``reach`` has the causal pasts of a range of transactions, which begins at number ``first``;
+        ``self.blocks()`` yields both. A pair is skipped if ``other[i]`` is outside that range.
         """
         place = other - first
         within = (place >= 0) & (place < 64 * reach.shape[1])
@@ -179,8 +180,9 @@ class Clocks:
     def overwritten(self, first: int, clock: Table) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-        That follows if someone read B's value although A was in the reader's causal past. A is
-        looked for only in one block of columns: ``first`` and ``clock``, as yielded by
+        That follows if someone read B's value although A was in the reader's causal past. ``clock``
+        has the vector clocks, cut down to a range of clients that begins at number ``first``. A
+        pair is found only if one of those clients ran A, so call this for each of
         ``self.blocks()``.
         """
         accesses, chains = self._accesses, self._chains

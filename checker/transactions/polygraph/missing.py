@@ -23,9 +23,10 @@ from hearsay.checker.transactions.words import Words
 from hearsay.histories.txn_columns import TxnColumns
 
 _QUESTIONS: Final = 100
-"""An estimate (not a limit) of the number of checks needed to find a small counterexample.
+"""Shrinking a history to a small counterexample checks roughly this many subsets of it.
 
-``engine`` uses it to decide whether the compiled kernels are worth loading.
+This is not a limit. It only estimates the work, to decide whether compiled kernels would save more
+time than they take to load.
 """
 
 _FOLLOWED_MAX: Final = 6
@@ -113,9 +114,9 @@ def no_order(
 def fewest(near: range, txns: int, fails: Callable[[tuple[int, ...]], bool]) -> tuple[int, ...]:
     """Return a small set of transactions for which ``fails`` is true.
 
-    The search begins in the range ``near``; ``txns`` is the number of all transactions. The result
-    depends on which transactions are candidates, and on their order. If it has more than
-    ``_FOLLOWED_MAX`` members, the search is retried on a wider range, shuffled in several ways.
+    Transactions are numbered from 0 to ``txns - 1``. First shrink the set ``near``. If more than
+    ``_FOLLOWED_MAX`` transactions remain, try again from a range twice as wide. Those tries use
+    several shuffled orders, because the order affects how far a set shrinks.
     """
     rows = min((_smallest(left, fails) for left in (near, near[::-1])), key=len)
     if len(rows) <= _FOLLOWED_MAX:

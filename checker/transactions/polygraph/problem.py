@@ -21,22 +21,22 @@ from hearsay.histories.txn_columns import OK, READ, WRITE
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Accesses:
-    """The versions that committed transactions wrote, and who read them.
+    """The writes of committed transactions, and who read them.
 
-    Only a transaction's last write to each key counts. Such a write is called an *entry*.
-
-    An extra transaction, numbered last, stands for the writer of every key's initial state.
-    A pair of arrays ``x_from, x`` holds one list for each i: ``x[x_from[i] : x_from[i + 1]]``.
+    Only a transaction's last write to each key counts. These writes (*entries* in the code) are
+    numbered in order of key. An extra transaction, numbered last, writes every key's initial state.
 
     Attributes:
         txns: Number of transactions, including the extra one.
-        writer: The transaction that wrote each entry; entries are sorted by key.
-        key: The key of each entry.
-        placed: True for each append whose position in the key's list is known, because a read saw
-            it. The other entries of that key come after these.
-        reader_from, reader: The other transactions that read each entry.
-        write_from, write: The entries that each transaction wrote, ascending.
-        read_from, read: The entries of others that each transaction read, ascending.
+        writer: The transaction that made each write.
+        key: The key of each write.
+        placed: True for each append that a read saw, so that its position in the list is known.
+            Appends that nobody saw come later in the list.
+        reader_from, reader: The other transactions that read write w are ``reader[reader_from[w] :
+            reader_from[w + 1]]``.
+        write_from, write: The writes of transaction t are ``write[write_from[t] : write_from[t +
+            1]]``, ascending.
+        read_from, read: Likewise, the writes of others that transaction t read.
     """
 
     txns: int

@@ -21,9 +21,10 @@ Words = NDArray[np.uint64]
 _PAIR_BYTES: Final = 40
 """The bytes of memory that the search needs for each pair of writes to one key."""
 _EXECUTED_FROM: Final = 1_000
-"""Above this many starts and commits of transactions, ``solve`` first tries a greedy order.
+"""The graph size above which ``solve`` first tries to replay the transactions one after another.
 
-For smaller histories it is faster to deduce the order of writes right away.
+The size counts a node per transaction, or two (start and commit) under snapshot isolation. For a
+smaller graph it is faster to deduce the order of writes right away.
 """
 _ROOM: Final = 1024
 """The buffer for deduced edges holds one per undecided pair of writes, plus this many."""
@@ -181,7 +182,11 @@ def sorted_forward(nodes: int, out: Adjacency, dst: Int32s, run: Any) -> Int64s 
 
 
 def _pairs(key: Int32s, entries: Int64s) -> tuple[Int32s, Int32s]:
-    """Return all pairs of writes to the same key; ``entries`` indexes ``key``, sorted by key."""
+    """Return all pairs of writes to the same key, as two parallel arrays.
+
+    ``entries`` lists the writes to consider, and ``key[entries]`` must be ascending. If the writes
+    4, 5 and 6 share a key, the result is ``[4, 4, 5], [5, 6, 6]``.
+    """
     place = np.arange(len(entries))
     later = np.searchsorted(key[entries], key[entries], side="right") - place - 1
     first = np.repeat(place, later)

@@ -107,11 +107,11 @@ def _judged(
     *,
     converges: bool,
 ) -> Solution:
-    """Decide whether each transaction saw all writes that precede it in the order ``known``.
+    """Decide whether the writes can be ordered so that no transaction read a stale value.
 
-    Return ``ORDER`` if so, ``NO_ORDER`` if not, or ``TOO_LONG`` if time runs out. If ``converges``
-    is true, all processes must also agree on one order of writes. That order must respect
-    ``assumed``, which lists further pairs (earlier, later) of transactions.
+    A value is stale if the reader's causal past, given by ``known``, has a later write to the key.
+    If ``converges`` is true, all processes must share one order, which must also put A before B for
+    each pair of transactions (A, B) in ``assumed``. Return ``TOO_LONG`` if time runs out.
     """
     if known.sequence is None:
         return Solution.NO_ORDER

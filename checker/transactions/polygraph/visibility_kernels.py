@@ -127,17 +127,18 @@ def overwritten_by_clock(
 ) -> int:
     """Find pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-    If a reader had A in its causal past but saw B's value, then B wrote later. Pairs that follow by
-    transitivity are left out: A must not be in B's causal past already, and only the latest A of
-    each *chain* (one client's transactions) is used. Return the number of pairs; those that do not
-    fit into ``src`` and ``dst`` are only counted.
+    Example: A and B both wrote x. C causally follows A, yet read B's x. So B wrote x after A.
+
+    Redundant pairs are left out: those where B causally follows A anyway, and all but the latest A
+    of each client. Return the number of pairs, even if not all fit into ``src`` and ``dst``.
 
     Args:
-        key, writer, reader_from, reader: As in ``problem.Accesses``.
-        ranked, chain, place: The writer of each version, its chain, and its position in that chain;
-            sorted by key, chain and position.
-        first, clock: As in ``advance_clocks``.
-        runs: Scratch space, one number per chain plus one.
+        key, writer: The key and the transaction of each write, sorted by key.
+        reader_from, reader: The readers of each write; see ``problem.Accesses``.
+        ranked: A copy of ``writer``, sorted within each key by ``chain`` and then ``place``.
+        chain, place: Transaction ``ranked[i]`` is number ``place[i]`` of client ``chain[i]``.
+        first, clock: Each transaction's vector clock, for a range of clients starting at ``first``.
+        runs: Scratch space, one number per client plus one.
         missed: Scratch space for one row of ``clock``.
     """
     edges = 0
@@ -243,18 +244,21 @@ def overwritten_at_once(
 ) -> int:
     """Find pairs (A, B) of transactions where, under read atomicity, B must have overwritten A.
 
-    A transaction that read anything from A must see all of A's writes. If it nevertheless saw B's
-    value of a key that A wrote, then B wrote later. If ``latest`` is not empty, sessions count too:
-    A may also be the last transaction in the reader's session that wrote the key. Return the number
-    of pairs; those that do not fit into ``src`` are only counted.
+    Example: A wrote x and y. C read y from A, so it must see A's x too. Yet C read x from B, so B
+    wrote x after A. The same follows if A was the last to write x in C's own process (*session*).
+
+    The pairs go into ``src`` and ``dst`` while there is room. Return their count, including any
+    that did not fit.
 
     Args:
-        source, read_from, read_key: The writers and keys that each transaction read from, ascending
-            by key.
-        write_from, write_key: The keys that each transaction wrote, ascending.
+        read_from: The reads of transaction t are ``read_from[t] : read_from[t + 1]``.
+        read_key: The key of each read, ascending within a transaction.
+        source: The transaction whose write each read saw.
+        write_from, write_key: Like ``read_from`` and ``read_key``, for writes.
         sequence: All transactions, those of a session one after another.
         session: The session of each transaction.
-        latest, stamp: Scratch space, per key and per transaction; must hold -1.
+        latest: Scratch space per key, filled with -1. Pass an empty array to ignore sessions.
+        stamp: Scratch space per transaction, filled with -1.
     """
     edges = 0
     for t in sequence:

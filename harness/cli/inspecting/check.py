@@ -297,11 +297,10 @@ def _beginning_hint(history: History) -> str:
 
 
 def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:
-    """Return whether the history has transactions, and none read a value that nobody wrote.
+    """Return whether this is a history of transactions in which every value read was also written.
 
-    If so, the hint to use ``--initial`` is suppressed. That hint is normally given when a value is
-    read before any write. But many files of transactions are not in order of time, so there it
-    would often be wrong.
+    Such a history needs no hint to use ``--initial``. A read may come before its write in the file,
+    but only because files of transactions are often not in order of time.
     """
     return _is_of_transactions(question) and not any(
         anomaly.kind == "garbage-read"

@@ -17,10 +17,11 @@ from hearsay.harness.exploration.exhaustive.rest import Log, Number, Report, Res
 
 
 class CensusNode(NamedTuple):
-    """A node's state between two steps of the exhaustive search: like ``Rest``, plus ``heard``.
+    """A node's state between two steps of the exhaustive search, plus what leaders know about it.
 
-    ``heard`` says what leaders know about this node. It has one pair per leader, deposed ones
-    included: the leader's term, and the term and log position that this node last sent to it.
+    ``heard`` has a pair ``(term, report)`` for each leader that has heard from this node, deposed
+    ones included. ``(3, report)`` means that ``report`` is the latest news that the leader of term
+    3 has of this node. The other fields are as in ``Rest``.
     """
 
     term: int = 0
@@ -49,9 +50,10 @@ def rests_of(members: Sequence[CensusNode], group: Sequence[Number]) -> tuple[Re
 def with_rests(
     members: Sequence[CensusNode], group: Sequence[Number], rests: Sequence[Rest]
 ) -> list[CensusNode]:
-    """Return the states of all nodes after a search step; ``members`` has those before it.
+    """Return a copy of the cluster state ``members``, updated with the results of one search step.
 
-    Node number ``group[i]`` gets the new state ``rests[i]``. This is the inverse of ``rests_of``.
+    ``group`` lists the nodes that took part, and ``rests`` has their new states, in the same order.
+    If a leader took part, ``heard`` (what leaders know about a node) is updated on all nodes.
     """
     after = list(members)
     for node, rest in zip(group, rests, strict=True):

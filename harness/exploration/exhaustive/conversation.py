@@ -17,7 +17,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, Me
 
 
 class Opening(Enum):
-    """The event at one node that starts a search step (a ``Conversation``) by causing messages."""
+    """The first event of a search step, such as a time-out. It makes one node send messages."""
 
     TIME_OUT = "timeout"
     """The node times out: a follower has heard from no leader, or a leader from no majority."""
@@ -108,7 +108,8 @@ def converse(
     dropped. Yield ``(0, False)`` first, then ``(number, is_race)`` after each delivery.
 
     ``is_race`` is true if the message was a reply, and another message is queued behind it on the
-    same link. The caller can then explore the other message arriving first, by dropping the reply.
+    same link. In a real network, that message could overtake the reply. Nothing is reordered here,
+    so the caller approximates that case by running the step again with the reply in ``lost``.
     """
     speaker = members[0]
     match opening:

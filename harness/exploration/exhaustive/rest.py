@@ -23,10 +23,10 @@ Number: TypeAlias = int
 """The number of a node: 0 for n0, 1 for n1, and so on."""
 
 LIFE: Final = Incarnation(2)
-"""The incarnation (number of starts) that is on a node's disk when a search step begins.
+"""The incarnation (number of starts) that is on every node's disk when a search step begins.
 
-To restore a leader's saved state, the search feeds it made-up messages from its peers, marked as
-incarnation 1. This number is higher, so the messages that the peers really send count as newer.
+It is 2 because 1 is reserved. The search rebuilds a leader's knowledge of its peers by feeding it
+fake messages from their incarnation 1. The peers' real messages must count as newer than those.
 """
 
 

@@ -30,10 +30,14 @@ _OPENINGS: Final = {opening.value: opening for opening in Opening}
 
 
 def written(schedule: Sequence[Conversation]) -> str:
-    """Render ``schedule`` as text, like ``timeout n0 n2 6; call n0 n2 5 -2``; see ``parsed``.
+    """Render ``schedule`` as text that ``parsed`` can read back, with "; " between the steps.
 
-    In the second step of this example, n0 sends a heartbeat ("call"), and only n0 and n2 take part.
-    The first 5 messages of the step arrive, except that message 2 is lost.
+    A step is one event and the exchange of messages that it sets off. ``timeout n0 n2 5 -2`` means:
+
+        timeout    the event (an ``Opening``), which happens to the first node listed
+        n0 n2      the nodes that exchange messages
+        5          the step ends after the fifth message
+        -2         the second message is lost
     """
     return "; ".join(
         " ".join(
@@ -198,7 +202,7 @@ class Stage(JudgedWorld):
     def _judge_state(self) -> None:
         """Record any invariant that the nodes' current terms, roles and logs break.
 
-        The trace checkers alone could miss it, because the schedule may end before it has effects.
+        Checking the traces is not enough: a schedule may end before a bad state shows in them.
         """
         members = []
         for actor in self.actors.values():

@@ -1,8 +1,8 @@
 """etcd: a cluster that keeps small values, and promises linearizability.
 
-It runs on any number of nodes, needs no Python package, and has reads, writes, transactions, locks
-and watches.  --set reads=serializable reads local state (try --option clients=roaming);
---set lease=2 ends a lock after two seconds, whatever its owner does (try --option hold-ms=5000).
+It supports reads, writes, transactions, locks and watches, and needs no Python package.
+To see stale reads, use --set reads=serializable --option clients=roaming --faults partition.
+To see locks expire while they are held, use --set lease=2 (seconds) --option hold-ms=5000.
 """
 
 import json

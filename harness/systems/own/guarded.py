@@ -209,7 +209,10 @@ class GuardedSystem:
         return await self._loop.run(_awaited, answer) if inspect.isawaitable(answer) else answer
 
     def ended(self, outcome: Outcome, mistake: str | None = None) -> None:
-        """Note a call's outcome, to detect a broken client; ``mistake`` is its bug, if any."""
+        """Record how a call ended, to detect early that the user's client code is broken.
+
+        ``mistake`` is the error message if a bug in that code made the call raise an exception.
+        """
         self.has_answered |= isinstance(outcome, Ok)
         self._first.ended(mistake)
         if (problem := self._first.problem()) is not None:

@@ -1,4 +1,4 @@
-"""Parse histories in which a read of nil found no key.  Elsewhere, nil can mean "not recorded"."""
+"""Parse histories in which a read of nil means "the key was absent", never "not recorded"."""
 
 from __future__ import annotations
 

@@ -86,9 +86,10 @@ class Logs:
 
 @dataclass(frozen=True, slots=True)
 class RawLogs(Logs):
-    """The form of Hearsay's ``log`` workload: ``Logs``, plus two calls that use no offsets.
+    """The form for histories of Hearsay's ``log`` workload.
 
-    A read returns the whole log, and a transaction of appends adds a batch of entries.
+    The base class parses sends and polls, which refer to offsets in a log. This class adds
+    ``read``, which returns the whole log, and a ``txn`` of appends, which adds several entries.
     """
 
     vocabulary: ClassVar = Vocabulary(

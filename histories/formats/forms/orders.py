@@ -40,7 +40,7 @@ class Presence(Snapshots):
     """
 
     written: dict[str, dict[str, None]] = field(default_factory=dict)
-    """The values seen at each key, as register names: the value 3 at key k is named "k.3".
+    """The names of each key's registers, one per value: the register for 3 at key k is "k.3".
 
     The inner dicts serve as sets that keep the order of first appearance.
     """

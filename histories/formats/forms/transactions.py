@@ -30,11 +30,11 @@ STORE: Final = ""
 
 @dataclass(frozen=True, slots=True)
 class Transactions:
-    """A form that recognizes transactions by their steps, whatever ``:f`` says.
+    """A form that treats any list of steps, like ``[[:r x nil] [:w y 1]]``, as a transaction.
 
-    It also accepts ``:insert``, which has no steps. That call is from Jepsen's test of predicate
-    reads, where each key has two cells. The entry ``:insert [k [nil 7]]`` means: if both cells of k
-    are empty, put 7 into the second.
+    The name in ``:f`` does not matter, except for ``:insert`` from Jepsen's test of predicate
+    reads. There ``[k [a b]]`` describes a key with two cells, and nil leaves a cell alone. So
+    ``:insert [k [nil 7]]`` is the transaction "if both cells of k are empty, set the second to 7".
 
     Attributes:
         writes: The steps allowed besides reads: "append" (lists), "write" (registers), or both.

@@ -1,15 +1,14 @@
 """Read EDN (github.com/edn-format/edn) and JSON quickly, into the same plain data.
 
-Integers and strings are written alike in EDN and in JSON.  So only the pieces between them are
-translated to JSON, and a decoder in C reads the result.  Here is an EDN text, the same text with
-bars around the integers, and the JSON.  The space between two integers just becomes a comma:
+EDN is translated to JSON, which a decoder in C then reads:
 
     {:type :ok, :value [[:r 7 [1 2]]]}
-    {:type :ok, :value [[:r |7| [|1 2|]]]}
     {"":["type","ok","value",[["r",7,[1,2]]]]}
 
-Few distinct pieces occur, so their translations are cached. A map becomes the list of its keys and
-values, because a JSON object would hide that a key occurs twice.
+A map becomes ``{"": [key, value, ...]}``, because a plain JSON object would hide a repeated key.
+
+Integers and strings are copied, with commas between neighbours.  The pieces of text around them,
+such as ``{:type :ok, :value [[:r``, recur all the time, so their translations are cached.
 
 Nothing is evaluated, and tags are dropped.  The fast path keeps no positions: if something is
 wrong, ``spans`` goes through the text again, slowly, and finds the place.

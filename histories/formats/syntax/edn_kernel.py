@@ -138,11 +138,11 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
 
 @njit(cache=True)
 def _is_new(out: UInt8s, begin: int, end: int, keys: Int64s, number: int) -> bool:
-    """Return whether ``out[begin:end]`` can be the next key of a top-level JSON object.
+    """Record the key ``out[begin:end]`` of a top-level JSON object; return whether it is allowed.
 
-    It must be a string, and differ from the earlier keys, whose offsets are ``keys[:number]``; its
-    own are stored after them. It must not be empty or begin with "#", because the keys "" and "#"
-    are reserved for marking inner maps and sets.
+    ``keys[:number]`` holds the (begin, end) of the earlier keys, and this key goes into
+    ``keys[number]``. A key must be a string, and not a duplicate. It must not be empty or begin
+    with "#", because our JSON uses the key "" to encode a nested EDN map, and "#" for a set.
     """
     if number == _KEYS_MAX or out[begin] != 34 or out[begin + 1] in (34, 35):
         return False

@@ -23,7 +23,7 @@ A node spends about 50 microseconds on each operation and handles no messages me
 ten times as large would block the leader long enough to cause an election.
 """
 OPERATIONS_UNDER_WAY_MAX: Final = 2 * OPERATIONS_MAX
-"""The limit on uncommitted operations. Even the largest request leaves room for other requests."""
+"""The most operations that may be uncommitted at once: enough for two requests of maximum size."""
 
 
 class Heartbeats(Enum):

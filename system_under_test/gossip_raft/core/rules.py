@@ -222,8 +222,8 @@ class Rules(ClientRules):
     def is_contact(self, record: GossipRecord | None, term: Term, *, hears: bool) -> bool:
         """Return whether a peer's message counts as contact for the leader's quorum check.
 
-        ``hears`` must be true: the peer has recently heard from the leader, too. The peer's gossip
-        record must show that it is in the leader's term, and is not recovering from a lost disk.
+        It counts if the peer has recently heard from the leader (``hears``), is in the leader's
+        term according to its gossip record, and is not recovering from a lost disk.
         """
         return (
             record is not None
@@ -399,7 +399,8 @@ class Rules(ClientRules):
     ) -> bool:
         """Return whether pulled entries extend our log exactly where it ends (PROTOCOL rule 4).
 
-        Only mutants look at the nodes' current terms: log matching makes any source safe.
+        If they do, the source's log equals ours up to there (log matching), whatever term the
+        source is in. So ``source_term`` and our own ``term`` are ignored; only mutants use them.
         """
         del source_term, term
         return previous == own_last
@@ -465,10 +466,10 @@ class Rules(ClientRules):
     def membership_in_snapshot(
         self, there: Membership, before: Membership, initial: Membership
     ) -> Membership:
-        """Return the membership to store in a snapshot: the one in force at its last entry.
+        """Choose which of three memberships to store in a snapshot (PROTOCOL rule 11).
 
-        It is passed in as ``there`` (PROTOCOL rule 11). The other two arguments are older
-        memberships, which only mutants use.
+        The right choice is always the first, which is in force at the snapshot's last entry. The
+        other two are older; they are passed in so that mutants can choose wrongly.
         """
         del before, initial
         return there

@@ -148,9 +148,9 @@ class NodeState:
         self._meet(rules.membership_at_start(self.memberships.in_force, committed))
         self.committed_known = self.commit
         self.commit_point_at_departure = self.log.position_at(self.commit)
-        """The commit point to put in outgoing messages; it may be ahead of ``commit``.
+        """The commit point to put in outgoing messages, which leave after the next disk write.
 
-        It covers pending entries too, because messages leave only after those are on our disk.
+        Unlike ``commit``, it may therefore include committed entries not yet on our disk.
         """
         self.disk_is_full = False
         self.outbox = Outbox(self.incarnation)

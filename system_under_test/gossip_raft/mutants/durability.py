@@ -320,8 +320,8 @@ class CutsAtDamage(ForgetsTheWipe):
     """The node mistakes damage in the middle of its log for an unfinished write at the end.
 
     Mechanism: everything from the first bad checksum on is cut off, acknowledged or not (Alagappan
-        et al., FAST 2018). If the storage has already discarded the whole damaged log, the node
-        ignores that loss instead, as in ``ForgetsTheWipe``.
+        et al., FAST 2018). In simulated runs, a damaged disk is emptied before the node starts.
+        There the bug is that the node overlooks the loss, as in ``ForgetsTheWipe``.
     Seen: Camunda issue 6098.
     Needs: a damaged record and a restart.
     Revealed by: a log that lost durable entries; leader completeness.

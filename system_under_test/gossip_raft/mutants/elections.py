@@ -43,7 +43,7 @@ class ComparesLogsByIndex(Rules):
 
     Mechanism: only the last indexes are compared, not the last terms, so a long tail that was never
         committed beats a short committed log.
-    Seen: a study with a model checker.
+    Seen: as a deliberate bug in a model-checking study of the protocol.
     Needs: a deposed leader with a longer tail, and an election.
     Revealed by: leader completeness.
     """
@@ -242,7 +242,7 @@ class WaitsForFormerLeader(Rules):
     """The node postpones an election when it hears of a leader of an earlier term.
 
     Mechanism: it checks that somebody leads, but not in which term.
-    Seen: a project named "butane oracles", pull request 32.
+    Seen: butaneprotocol/oracles pull request 32.
     Needs: a deposed leader that keeps sending heartbeats because it does not know that it was
         deposed, and a successor that is down.
     Revealed by: a cluster without a leader for longer than timeouts allow.

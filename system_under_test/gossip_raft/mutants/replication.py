@@ -149,9 +149,9 @@ class FirstIndexIsNone(Rules):
 class WrapsEmptyAnew(Rules):
     """The follower gives a pulled entry a new session if the client wrote an empty JSON object.
 
-    Mechanism: an entry is identified by the session (client and sequence number) that wrote it. The
-        follower tests the entry's content for truth to see whether it is already wrapped with a
-        session. Python treats ``{}`` as false, so the entry is wrapped again.
+    Mechanism: a client's object is wrapped in an entry with a session (client and sequence number).
+        The follower recognizes a wrapped object by a test like ``if entry.content:``. That is
+        false for ``{}``, so it wraps the object again, and its entry differs from the leader's.
     Seen: the original implementation of gossip-Raft.
     Needs: a client that writes ``{}``.
     Revealed by: log matching.

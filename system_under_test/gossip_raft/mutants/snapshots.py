@@ -109,13 +109,13 @@ class LeavesOutLastChange(Rules):
 class KeepsConflictingLog(Rules):
     """The node installs a snapshot, but keeps a log that conflicts with the snapshot.
 
-    Mechanism: the log has an entry at the snapshot's last index, but from another term. So the node
-        refuses the entries that follow the snapshot. In hashicorp/raft it then fetched the snapshot
-        again and again.
+    Mechanism: say the snapshot ends with entry 9 of term 3, and the node keeps its own entry 9 of
+        term 2. The leader's entry 10 does not fit onto that, so the node tries to truncate its log.
+        But the snapshot has marked index 9 as committed.
     Seen: hashicorp/raft issue 697, found by Antithesis.
-    Needs: a node with a long tail that was never committed, and compaction.
+    Needs: a node whose log ends in many uncommitted entries, and compaction.
     Revealed by: a node that stops itself rather than truncate below its commit index. (In
-        hashicorp/raft, the node never converged.)
+        hashicorp/raft, the node fetched the snapshot again and again.)
     """
 
     def keeps_log(self, snapshot: Position, held: Position | None) -> bool:

@@ -124,10 +124,10 @@ def _backwards(command: LogCommand) -> LogCommand:
 
 
 def _without_lost(command: LogCommand, later: set[str]) -> LogCommand:
-    """Return ``command`` without the appends that the bug loses: all but the last to each key.
+    """Drop each append in ``command`` that is followed by another append to the same key.
 
-    Call this on a request's commands from last to first. The set ``later`` collects the keys that
-    were appended to in the commands seen so far.
+    ``LosesAppendsInBatch`` calls this on a request's commands from last to first. The set ``later``
+    holds the keys that later commands append to; this command's keys are added to it.
     """
     if isinstance(command, Append):
         is_lost = command.key in later

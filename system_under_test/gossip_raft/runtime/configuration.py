@@ -274,7 +274,10 @@ class _Object:
         return text
 
     def address(self) -> str:
-        """Return the field ``address`` as host:port. Call this last: it rejects unknown fields."""
+        """Return the field ``address`` as host:port.
+
+        Read all other fields first: this method also calls ``done``, which rejects unread fields.
+        """
         text = self.text("address")
         self.done()
         matched = _ADDRESS.fullmatch(text)

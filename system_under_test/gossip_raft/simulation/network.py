@@ -384,10 +384,10 @@ class SimulatedNetwork:
             self._transmit(route, message, 1)
 
     def _watch(self, links: Collection[Link]) -> None:
-        """Mark the reverse of each link as watched exactly if the link has a ``DROP_REPLY`` fault.
+        """Tell the opposite direction of each link whether it may have to drop replies.
 
-        That fault is imposed on the link that carries the requests, but the replies that it drops
-        travel the other way.
+        A ``DROP_REPLY`` fault on n0 -> n1 drops the replies to n0's requests, and those travel on
+        n1 -> n0. So it is the route n1 -> n0 that gets the flag ``is_watched``.
         """
         for link in links:
             drops = any(

@@ -287,10 +287,11 @@ class Route:
         self.is_plain = False
 
     def end_burst(self, faults: int) -> None:
-        """End a burst of losses, unless it has ended already.
+        """End a burst of losses when its timer fires, unless the timer is out of date.
 
-        The argument ``faults`` is the value of ``self.faults`` when the burst began. If the two
-        differ, a cut was imposed or a condition lifted since then, which ended the burst early.
+        Imposing a cut or lifting a condition cancels any burst, and increments the counter
+        ``self.faults``. The timer passes the count from when it was set, so it is out of date if
+        the counts differ.
         """
         if self.faults == faults:
             self.bursting = False
@@ -303,11 +304,12 @@ def _add(
     before: Impairment | None,
     connected: Iterable[str],
 ) -> None:
-    """Add the effect of ``condition`` to ``impairment``, which is being rebuilt for one link.
+    """Add ``condition`` to ``impairment``, the combined effect of the conditions on a link.
 
-    A condition that was already active keeps its state, such as the senders that it affects. That
-    state is copied from ``before``, the link's previous impairment. A new ``HalfOpen`` or
-    ``Crowded`` starts with the senders that have a connection now, listed in ``connected``.
+    Whenever a link's conditions change, its impairment is built anew, and ongoing state is copied
+    from the old one, ``before``. For example, a connection limit (``Crowded``) keeps the senders
+    that it has admitted. A new ``Crowded`` or ``HalfOpen`` starts from ``connected``, the senders
+    that have a connection now.
     """
     match condition:
         case Refusing():

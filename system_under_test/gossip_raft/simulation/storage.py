@@ -90,7 +90,10 @@ class SimulatedDisk:
         self._is_torn = False
         self._is_lost = False
         self._conditions: list[tuple[DiskCondition, int]] = []
-        """Pairs of (active condition, number of slowed or failed writes before it was imposed)."""
+        """The active conditions, each with the value of ``_hindered`` when it was imposed.
+
+        ``lift`` subtracts that value to report how many writes were slowed or failed meanwhile.
+        """
         self._hindered = 0
         self._slow_ns = 0
         self._is_read_only = False

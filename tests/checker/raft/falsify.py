@@ -143,7 +143,11 @@ class Lie(Generic[E]):
 
 @dataclass(frozen=True, slots=True)
 class Falsified:
-    """The traces of a run in which the event ``true`` was replaced by zero or more in ``told``."""
+    """A run's traces in which one event was tampered with.
+
+    ``true`` is the original event. ``told`` holds the events put in its place: none if it was
+    deleted.
+    """
 
     traces: Traces
     true: NodeEvent

@@ -1,4 +1,4 @@
-"""The checker counts quorums by the current membership: wrong traces fail, similar ones pass."""
+"""Tests that the Raft checker counts quorums by the membership in force at the time."""
 
 from __future__ import annotations
 

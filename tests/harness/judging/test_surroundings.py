@@ -1,4 +1,4 @@
-"""Tests of the account, from traces and recorded faults, of what happened around a violation."""
+"""Tests of the text that explains what the nodes and faults were doing around a violation."""
 
 from __future__ import annotations
 

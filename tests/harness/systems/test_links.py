@@ -1,7 +1,7 @@
 """Tests of how the proxies tell whether a fault took effect.
 
-Imposing a cut between nodes raises ``CannotBite`` if the nodes have never used the proxies. A node
-that was paused must not send anything.
+For example, a pause took effect only if the proxies saw no traffic from the paused node. A cut
+cannot take effect if the nodes have never used the proxies, so imposing it raises ``CannotBite``.
 """
 
 from __future__ import annotations

@@ -18,8 +18,8 @@ operations.  This has three consequences:
 * A configuration needs bits only for operations that are open.  Memory depends on how many are
   open at one time, not on how long the history is.
 * A *crashed* (indeterminate) operation stays open for ever, as it may take effect at any time.  A
-  bit for each would double the configurations every time, so crashed operations with equal calls
-  are counted.
+  bit for each would double the configurations every time.  Instead, crashed operations with equal
+  calls share a counter: "2 of the 5 crashed writes of 7 have taken effect".
 * A valid history has many linearizations.  The search first keeps few configurations, and goes
   back to keep more where it gets stuck.  Getting stuck proves a violation only if no configuration
   was dropped on the way.
@@ -70,9 +70,9 @@ These rows are kept after each event, with the bits of c, b and a from left to r
   and not 1, so c gets its bit in ``owed``.
 * b returns, so every row must have linearized it now.  There are two ways.  One row linearizes only
   b, so c still waits for the state 1.  The other linearizes b and then a, and now c fits too.  The
-  order "a, c, b" is not kept: nobody reads 2, so b may as well be overwritten by a (rule 7 in
-  ``kernel.py``).  The bit of b is cleared in both rows, as its slot is free again.  The bit of a
-  stays, as a is still open.
+  bit of b is cleared in both rows, as its slot is free again.  The bit of a stays, as a is still
+  open.  (The order "a, c, b" fits too, but ends in the state 2, which nobody reads.  "b, a, c" has
+  linearized the same operations, so it is at least as good: rule 7 in ``kernel.py``.)
 * c returns.  The first row has linearized it.  The second row must linearize a for that, and then
   equals the first, so one row is left.
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last

@@ -5,8 +5,8 @@ operation that may come next, go on from there, and go back where nothing can fo
 faster search if its early guesses are good; ``engine.py`` alternates the two.
 
 An operation may come next if it was invoked before the first return of an operation that is not
-linearized yet.  That return is the *deadline*.  An observer is linearized as soon as the state fits
-its answer, since that cannot do harm; so only mutators are guessed.
+linearized yet.  That return is the *deadline*.  A read-only operation is linearized as soon as the
+state fits its answer, since that cannot do harm; so only the order of the others is guessed.
 
 A row
 -----
@@ -29,7 +29,7 @@ An operation cannot be linearized yet if it began after operation number ``first
 An example
 ----------
 
-A register holds nil.  There are three answered operations:
+A register holds nil.  There are three answered operations.  Below, "--2" means only bit 2 is set.
 
     0  write 1      |-----------|
     1  write 2        |-----------------|
@@ -40,8 +40,8 @@ A register holds nil.  There are three answered operations:
     1,   first 1, done --2   return of 1   The read fits already.  Now 1 must follow:
     2,   first 3                           All are linearized, in the order 0, 2, 1.
 
-Had operation 2 read 3, it would have blocked every order. No row would have got a deadline beyond
-the return of operation 2, so the search would report that answer as the first impossible one.
+Had operation 2 read 3, no order could include it, so every attempt would end at its return at the
+latest.  The search reports the latest deadline that it reached as the first impossible answer.
 """
 
 from __future__ import annotations
@@ -308,9 +308,10 @@ def _enter(tried: Tried, place: int, deadline: int) -> None:
 def _choose(mode: int, guess: Guess, tried: Tried) -> int:
     """Build the next configuration to visit, in ``tried.scratch``; backtrack where necessary.
 
-    It extends the configuration on top of the search stack by one op, trying answered ops before
-    indeterminate ones. Return ``FINISHED`` on success, ``STUCK`` if nothing is left to try, or
-    ``STEPS_MISSING`` if the caller must first get a state transition from the Python model.
+    The new configuration is the top of the search stack plus one op; answered ops are tried before
+    indeterminate ones. Return ``FINISHED`` once it is built (the search itself goes on), ``STUCK``
+    if nothing is left to try, or ``STEPS_MISSING`` if the caller must first get a state transition
+    from the Python model. ``mode`` is the type of model: ``REGISTER``, ``COUNTER`` or ``TABLE``.
     """
     scalars, answered = tried.scalars, guess.begun.size
     while scalars[DEPTH]:

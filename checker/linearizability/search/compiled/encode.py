@@ -89,8 +89,8 @@ class Encoded(Generic[State]):
         operations: All operations except the failed ones.
         rows: The position of each of these in the ``ops`` passed to ``encode``.
         states: The model's state for each state number; None for a counter, whose numbers are sums.
-            States that no answer can tell apart may share a number past the end of this list, such
-            as all strings that are not a prefix of any read's answer (see ``told.py``).
+            A number past the end of this list stands for many states. For example, all strings that
+            are not a prefix of any read's answer share one number (see ``told.py``).
         steps: The model's step function on state numbers; None if the kernel needs no callback.
     """
 
@@ -113,7 +113,7 @@ def encode(
 ) -> Encoded[State]:
     """Encode one object's operations as numbers; pass ``columns`` if they are already computed.
 
-    If ``apart`` is true and the model is a set, its elements may be judged as separate objects.
+    If ``apart`` is true, a set's ops may be labelled by element, for one search per element.
 
     Cost: O(n log n), and O(n) steps in Python if there are no columns yet.
     """
@@ -182,10 +182,10 @@ def _taken(ops: Sequence[Op], rows: Int64s) -> Sequence[Op]:
 
 
 def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
-    """Give each op in ``examples`` a number, shared by ops with equal calls whatever the answer.
+    """Number the ops' calls, ignoring answers: "read -> 1", "write 2", "read -> 2" get 0, 1, 0.
 
-    The search uses these numbers (``Problem.asks``) only to match indeterminate ops with answered
-    ones. If there are no indeterminate ops, each example simply gets a number of its own.
+    ``examples`` has one op for each distinct pair of call and answer. The numbers only serve to
+    match indeterminate ops with answered ones, so a history without any just gets 0, 1, 2, ...
     """
     if not (columns.outcome > _FAILED).any():  # Only indeterminate operations are compared by it.
         return np.arange(len(examples), dtype=np.int32)
@@ -196,10 +196,11 @@ def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
 def _sums(
     answered: Sequence[tuple[Call, Ok | None]], model: SumModel, count: int
 ) -> tuple[int, list[tuple[int, int]]] | None:
-    """Return a counter's initial sum, and (sum required afterwards, amount added) for each op.
+    """Encode a counter: return its initial value, and (value afterwards, amount added) per op.
 
-    All sums are offset by ``_SHIFT`` to make them positive. Return None if an answer is not a sum,
-    or if ``count`` ops could add up to more than that offset.
+    "Add 2 -> 7" gives (7 + ``_SHIFT``, 2): all values are shifted to make them positive. An op that
+    does not reveal the value gives (``ANY``, 2). Return None if an answer is not a possible value,
+    or if the counter could reach ``_SHIFT`` in size. ``count`` is the length of the history.
     """
     first = model.first_sum
     pairs: list[tuple[int, int]] = []

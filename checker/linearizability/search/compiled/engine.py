@@ -70,26 +70,26 @@ _ATTEMPTS: Final = 4
 _ATTEMPTS_BEFORE_NEARBY: Final = 3
 """After this many dead ends without progress, try to prove a violation without a full search."""
 _FARTHER: Final = 4
-"""Each retry after a dead end goes back this many times as many checkpoints as the last one."""
+"""A stuck search goes back 1 checkpoint, then 4, then 16: this is the factor between retries."""
 _NEARBY_SIZES: Final = (4, 12, 32, 128, 512, 2048)
-"""The sizes, in ops, of the history excerpts around a dead end that are checked on their own."""
+"""The sizes, in ops, of the history excerpts to check around the op where the search is stuck."""
 _NEARBY_STATES_MAX: Final = 20_000
 _NEARBY_WORK_MAX: Final = 200_000
 """The most configurations to try on one excerpt of the history; they take about 0.1 s."""
 _EVENTS_BETWEEN: Final = 256
 """The number of events between two checkpoints, to which a stuck search can go back."""
 _EVENTS_BETWEEN_MAX: Final = 1024
-"""The most events between two checkpoints of the search. Rare checkpoints save kernel calls."""
+"""The search pauses at least once per this many events, to save a copy of its configurations."""
 _EASY_ROWS: Final = 4
-"""Checkpoints become rarer while the search keeps at most this many configurations."""
+"""A search that holds at most this many configurations is doing well, and saves them less often."""
 _ROWS_AT_FIRST: Final = 1 << 12
 _TRAILS_AT_FIRST: Final = 1 << 18
 WORK: Final = 1 << 17
 """The deadline is checked after this many configurations, which take tens of milliseconds."""
 GUESSES_PER_OP: Final = 4
-"""The depth-first search may try this many configurations per op before the other one starts."""
+"""The depth-first search's head start over the breadth-first search, in configurations per op."""
 _WORK_PER_STATE: Final = 50
-"""A search may hold ``Budget.states_max`` configurations at once, and try this many times that."""
+"""A search gives up after trying ``_WORK_PER_STATE * Budget.states_max`` configurations in all."""
 
 
 def decide(
@@ -183,9 +183,9 @@ def _guessed(
 def decide_from_any_value(
     part: Operations, budget: Budget, *, look_ahead: bool = True
 ) -> Answer[Refuted]:
-    """Decide whether any initial value makes an excerpt of a register's history linearizable.
+    """Decide whether an excerpt of a register's history is linearizable from some initial value.
 
-    An operation marked in ``part.early`` may also have taken effect before the stretch began.
+    An op marked in ``part.early`` was in flight when the excerpt began, so it may be done already.
     """
     layout = lay_out(part, look_ahead=look_ahead)
     budget = replace(budget, states_max=min(budget.states_max, _NEARBY_STATES_MAX))
@@ -253,14 +253,14 @@ class _Run:
         self.work_max = _WORK_PER_STATE * budget.states_max
         """The search gives up once it has tried this many configurations."""
         self.whole: Operations | None = None
-        """A register's history, for ``_counted`` and ``_refuted_nearby``; None skips both."""
+        """The full history, for trying quick proofs of a violation; set only for registers."""
         self.rival: DepthFirst | None = None
         """The depth-first search that takes turns with this breadth-first search."""
         self.foresees = True
         """True if the search looks ahead at later answers."""
         self._shown: Refuted | None = None
         self._exact = self._snapshot()
-        """The latest checkpoint up to which the search had kept every configuration."""
+        """The last saved point of the search before the beam first dropped a configuration."""
         self._snapshots = [self._exact]
 
     def already(self, slots: Sequence[int]) -> None:
@@ -377,9 +377,9 @@ class _Run:
     def _refuted_nearby(self, whole: Operations, row: int) -> Refuted | None:
         """Look for a violation in short excerpts of the history; return its proof, or None.
 
-        The search is stuck at the completion of op number ``row``. The excerpts begin before that
-        completion. They extend past it only if the search looks ahead (``self.foresees``);
-        otherwise the proof must blame that very op.
+        The search is stuck at the completion of op number ``row``. With look-ahead (``foresees``),
+        a later answer may be the cause, so the excerpts extend past that completion. Without it,
+        they end there, and the proof names that op.
         """
         for size in _NEARBY_SIZES:
             rows, part = stretch(whole, row, size, beyond=size if self.foresees else 0)

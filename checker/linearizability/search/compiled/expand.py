@@ -84,7 +84,7 @@ def _settle(mode: int, problem: Problem, window: Window, memory: Memory, row: In
 
 @bare_inner_jit
 def _supplied(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
-    """Return whether the configuration ``row`` has an unused op in flight that writes ``value``."""
+    """Return whether some write of ``value`` is in flight and not yet linearized in ``row``."""
     words = window.masks.shape[1]
     for word in range(words):
         left = window.masks[MUTATORS, word] & ~row[1 + word]
@@ -148,12 +148,11 @@ def _hide(problem: Problem, window: Window, row: Int64s) -> None:
 def _log(window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s) -> int:
     """Record the ops that took effect between the configurations ``old`` and ``new``.
 
-    They are appended to a linearization, a linked list whose last entry has the index ``trail``.
-    Return the index of its new last entry. The ops are added in the order of invocation, which
-    keeps the order of every process.
+    They are the ops whose bits differ between ``old[first:]`` and ``new[first:]``, in one bitmask.
+    So ``first`` selects either the ops that may change the state, or the read-only ops.
 
-    A configuration has one bitmask for ops that may change the state, and one for read-only ops.
-    Only one is compared: the one that begins at the array index ``first``.
+    The ops are appended to a linked list in ``memory``, in the order of invocation. ``trail`` is
+    the index of the list's last entry; return the index of its new last entry.
     """
     last = -1
     while True:

@@ -108,11 +108,11 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
 
 @bare_inner_jit
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
-    """Update ``window.lane_writer`` for a new lane (a group of equal indeterminate ops).
+    """Note which indeterminate writes can stand in for which other ops, now that ``lane`` is new.
 
-    That array links, say, a lane of "cas 1 to 5" to a lane of "write 5". The write can stand in for
-    the cas, which lets the search drop more configurations (rule 9 in the module's docstring). A
-    lane gets no link if its op must wait for an earlier op of the same process.
+    A lane is a group of indeterminate ops with equal calls. "Write 5" can do whatever "cas 1 to 5"
+    can, so ``window.lane_writer`` maps the lane of the cas to the lane of the write (rule 9 in the
+    module's docstring). Ops that must wait for an earlier op of their process are left out.
     """
     op = window.lane_op[lane]
     if problem.after[op] >= 0:

@@ -31,11 +31,11 @@ from hearsay.histories.op import FOREVER
 _NEVER: Final = 2**31 - 1
 """An event number later than all real ones, for an event that never comes."""
 _EARLY_MAX: Final = 8
-"""The most answered writes in flight at the start of an excerpt that are handled exactly.
+"""A limit on the answered writes that straddle the start of an excerpt of the history.
 
 Such a write (or compare-and-set) took effect either before or during the excerpt (see ``stretch``).
-The search tries both cases, so each write doubles its work. If there are more, they are all treated
-as indeterminate instead.
+The search tries both cases, so each write doubles its work. If there are more than this, they are
+all treated as indeterminate instead.
 """
 
 
@@ -341,11 +341,11 @@ def _assembled(
 
 
 def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
-    """Return for each register value the number of the last event at which an op may need it.
+    """Return for each register value the last event up to which some op may still see it.
 
-    That is the last completion of an op that saw the value. An indeterminate compare-and-set from x
-    to y may need x for as long as y is needed. The array ends with an extra -1 ("never"), so that
-    it can also be indexed with ``ANY``, which is -1.
+    Usually that is the last completion of an op that saw the value. But if 2 is seen up to event
+    90, an indeterminate "cas 1 to 2" invoked before then may have seen 1 as late as event 90. The
+    array ends with an extra -1 ("never"), so that it can also be indexed with ``ANY``, which is -1.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     until = np.full(part.values + 1, -1, dtype=np.int32)
@@ -438,10 +438,11 @@ def _allocate(
     lane_of: Int32s,
     sizes: Int32s,
 ) -> int:
-    """Assign slots and lanes, and list the events, for ``_allocated``; return the event count.
+    """List the events, and give each op its place in a configuration; return the event count.
 
-    The last five arguments receive the results. ``base`` lists the ops in the order of their
-    events: ``op`` for an invocation, and ``~op`` for a completion.
+    An answered op gets a free bit (a *slot*). Indeterminate ops with equal calls share a counter (a
+    *lane*). The last five arguments receive the results. ``base`` lists the ops in the order of
+    their events: ``op`` for an invocation, and ``~op`` for a completion.
     """
     count, ended = 0, 0
     for at in range(base.size):
@@ -509,10 +510,11 @@ def _foresee(
     in_time: Int32s,
     least: Int32s,
 ) -> None:
-    """Count, for each op that saw a value, the writes of that value invoked before it completed.
+    """Count for each read the writes that it may have seen; a cas counts as a read and a write.
 
-    The counts go to ``in_time``. ``least`` receives their suffix minima, per value: if the ops that
-    saw 5 have the counts 2, 1, 3, it gets 1, 1, 3. One lookup then covers all ops still to come.
+    For a read of 5, ``in_time`` receives the number of writes of 5 invoked before the read ended.
+    ``least`` receives the suffix minima: if the reads of 5 have the counts 2, 1, 3, it gets 1, 1,
+    3. That tells the search whether some future read of 5 depends on the writes invoked so far.
     """
     installed = np.zeros(needer_from.size, dtype=np.int32)
     for at in range(event_type.size):

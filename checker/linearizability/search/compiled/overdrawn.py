@@ -90,10 +90,11 @@ class _Seers:
         ended: list[int] = operations.completed[rows].tolist()
         self._ended: dict[int, int] = dict(zip(rows.tolist(), ended, strict=True))
         self._first: list[tuple[int, int]] = []
-        """Entry i has two op indices, chosen from the i-th op to begin and all later ones.
+        """The precomputed answers of ``next``: one pair of op indices for each start time.
 
-        They are the op that ends first, and the first to end that saw a different value than that
-        op.
+        Entry i considers the ops that began at ``_began[i]`` or later. Say that op A ends first
+        among them, and saw 5. The pair is (A, B), where B ends first among those that did not see
+        5. B is the answer if the caller excludes 5.
         """
         first = second = NOBODY
         for row in reversed(self._found):

@@ -42,8 +42,9 @@ class Problem(NamedTuple):
     """The history as numbers, which the kernels only read.
 
     A configuration tracks each answered op in flight by a bit, whose position is the op's *slot*.
-    Indeterminate ops with equal calls form a *group* and share a counter, their *lane*. A *reader*
-    of a value is any answered op that saw it, including a compare-and-set.
+    Indeterminate ops with equal calls form a *group*. A configuration only counts how many of them
+    have taken effect; that counter is the group's *lane*. A lane *expires* once its ops can no
+    longer affect any answer. A *reader* of a value is any answered op that saw it, even a cas.
 
     Per event (invocation, completion, or expiry of a lane), in time order:
         event_type, event_op: The event's type and its op.  An ``EXPIRE`` event has a lane instead.
@@ -56,15 +57,15 @@ class Problem(NamedTuple):
         after: The previous op of its process if that ended just as this one began, else -1.
         followed: True if another op has it as ``after``.
         hides: True if it is a write whose value no op can have seen (rule 7 in ``kernel.py``).
-        in_time: The number of writes of v invoked before it returns, if it is a reader of v.
+        in_time: If it saw a value, say 5: the number of writes of 5 invoked before it returns.
         group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
         need, put: The state that it requires, and the state that it produces: see ``rows.step``.
         asks: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        needer_from: Value v owns ``least_in_time[needer_from[v] : needer_from[v + 1]]``.
         least_in_time: One entry per reader, in order of invocation: the minimum ``in_time`` of this
             reader and all later readers of the value.
+        needer_from: The index in ``least_in_time`` at which the value's entries begin.
     Per group:
         member_from: The offset of the group's ops in ``members``.
         members: The ops of all groups, each group in the order of invocation.
@@ -101,14 +102,12 @@ class Window(NamedTuple):
         slot_op: The op, or -1.
         better: A bit set of the slots whose ops have the same call and answer, but complete
             earlier. Those ops are linearized first (rule 6 in ``kernel.py``).
-    masks: Four bit sets of slots: ops that may change the state (``MUTATORS``), read-only ops
-        (``OBSERVERS``), unread writes (``HIDING``), and ops that may have to wait for the previous
-        op of their process (``TIED``).
+    masks: Four bit sets of slots; see ``MUTATORS``, ``OBSERVERS``, ``HIDING`` and ``TIED`` below.
     Per lane:
         lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
         lane_count: The number of the lane's ops that were invoked so far.
-        lane_writer: A lane (perhaps this one) of plain writes that store the same value as this
-            lane's ops, or -1.
+        lane_writer: The lane of "write 5" if this lane is "cas 1 to 5" or "write 5" itself, and
+            likewise for other values; -1 if there is no such lane.
         slack: Scratch space for comparing two configurations.
     Per value, only for ``REGISTER``:
         installed: The number of ops invoked so far that write the value.
@@ -131,11 +130,15 @@ MUTATORS: Final = 0
 OBSERVERS: Final = 1
 """``Window.masks[OBSERVERS]`` is the bitmask of the read-only ops in flight."""
 HIDING: Final = 2
-"""``Window.masks[HIDING]`` is the bitmask of the writes in flight that no op can have seen."""
-TIED: Final = 3
-"""``Window.masks[TIED]`` is the bitmask of the ops in flight that may have to wait for another.
+"""The index in ``Window.masks`` of the bitmask of writes in flight whose value is never read.
 
-Each of them began at the very instant at which the previous op of its process ended.
+The search can *hide* such a write: linearize it just before another write, which overwrites it.
+"""
+TIED: Final = 3
+"""The index in ``Window.masks`` of the bitmask of ops in flight whose start is a tie in time.
+
+Such an op began at the very instant at which the previous op of its process ended. The two look
+concurrent, but must be linearized in the order in which the process made them.
 """
 
 
@@ -180,15 +183,15 @@ class Guess(NamedTuple):
     """The history as read-only arrays for the depth-first search, which guesses a linearization.
 
     Per answered op, in the order of invocation:
-        begun, ended: The ranks of its invocation and completion, among all of these in time order.
+        begun, ended: The positions of its invocation and completion in the time order of events.
         after: The previous op of its process if that ended just as this one began, else -1.
         op_kind, observer: As in ``Problem``.
     Per group of indeterminate ops with equal calls:
-        member_from: Group g owns ``member_from[g] : member_from[g + 1]`` of the next three arrays.
+        member_from: The index at which the group's ops begin in the other ``member_`` arrays.
     Per op in these groups, in the order of invocation:
-        member_begun, member_after, member_kind: As for the answered ones.
+        member_begun, member_after, member_kind: Like ``begun``, ``after`` and ``op_kind``.
     Per kind (ops with the same call and answer):
-        need, put: The state that it requires, and the state that it produces: see ``rows.step``.
+        need, put: The state before and after, such as 1 and 5 for "cas 1 to 5"; see ``rows.step``.
 
     Only the length of ``bits`` is used: the size of a configuration's bitmask of linearized ops.
     """

@@ -86,9 +86,10 @@ def step(mode: int, problem: Problem | Guess, memory: Memory | Tried, state: int
     transition is not known yet; it is then noted in ``memory.misses``, for the kernel's caller to
     get from the Python model.
 
-    The state must equal ``problem.need[kind]`` and becomes ``problem.put[kind]``. ``ANY`` means "no
-    requirement" or "no change", and ``ASK`` means "look the next state up in the hash table of
-    ``memory``". For a counter, ``put[kind]`` is added, and the new sum must equal ``need[kind]``.
+    For a register, "cas 1 to 5" has ``problem.need[kind]`` 1 and ``problem.put[kind]`` 5. A write
+    has the need ``ANY``, and a read has the put ``ANY``. A put of ``ASK`` means that the next state
+    is looked up in ``memory``. If ``mode`` is ``COUNTER``, the put is added to the state, and the
+    need is compared with the new sum.
     """
     need, put = problem.need, problem.put
     if mode == COUNTER:
@@ -144,10 +145,10 @@ def _covers(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
 
 @bare_inner_jit
 def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
-    """Return whether the configuration ``better`` can match each unused op of ``worse``.
+    """Return whether ``better`` has indeterminate ops left that can do all that ``worse``'s can.
 
-    Only indeterminate ops count. Each is matched by an unused op with the same call, or by an
-    unused write of the same value. For example, "write 5" can do whatever "cas 1 to 5" can (rule 9
+    Both are configurations, and an op is *left* if it is not linearized yet. For example, if
+    ``worse`` has one "cas 1 to 5" left, ``better`` needs one too, or else a spare "write 5" (rule 9
     in ``kernel.py``).
     """
     # For each lane of writes: how many more ``better`` has left than ``worse``, less those that
@@ -171,11 +172,14 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
 
 @bare_inner_jit
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
-    """Add the configuration ``row`` to ``memory.pool``, and mark those that it makes redundant.
+    """Add the configuration ``row`` to ``memory.pool``, unless the pool has one at least as good.
 
-    ``flag`` is ``GOAL`` if it has linearized the op that is now completing, else ``PASSED``.
-    ``words`` is the length of each of its bitmasks. Return its index in the pool, -1 if it is
-    redundant itself, or -2 if the pool is full.
+    Configurations that ``row`` makes redundant are marked ``COVERED``. Return the new index in the
+    pool, -1 if ``row`` is itself redundant, or -2 if the pool is full.
+
+    Args:
+        flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``PASSED``.
+        words: The number of 64-bit words in each bitmask of a configuration.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     home = _home(memory, row, flag, words)
@@ -218,7 +222,11 @@ def _home(memory: Memory, row: Int64s, flag: int, words: int) -> int:
 
 @bare_inner_jit
 def _is_alike(one: Int64s, other: Int64s, words: int) -> bool:
-    """Return whether two configurations have the same state and the same mutators linearized."""
+    """Return whether two configurations agree on the state and on the answered writes done.
+
+    The state is word 0. The next ``words`` words have a bit for each answered op in flight that may
+    change the state; the bit is set once the op is linearized.
+    """
     for at in range(1 + words):
         if one[at] != other[at]:
             return False
@@ -289,10 +297,10 @@ def compact(memory: Memory, roots: Int32s) -> None:
 
 @inner_jit
 def _mark(memory: Memory, moved: Int32s, trail: int) -> None:
-    """Mark all entries of one recorded linearization as in use, so that ``compact`` keeps them.
+    """Mark one linked list of ops as in use: the mark phase of the garbage collector ``compact``.
 
-    It is a linked list whose last entry is ``memory.trail_op[trail]``. Marking entry i changes
-    ``moved[i]`` from -1 to 0.
+    Follow ``memory.trail_parent`` from the index ``trail``, and set ``moved[i]`` to 0 for each
+    index i on the way. Unmarked indices have -1.
     """
     while trail >= 0 and moved[trail] < 0:
         moved[trail] = 0

@@ -160,10 +160,10 @@ def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) ->
 
 
 def _known_ends(encoded: Encoded[State], refuted: Refuted) -> Refuted:
-    """Drop the states that a report cannot print from ``refuted.ends``, the possible last states.
+    """Return ``refuted`` with only those final states (``ends``) that a report can print.
 
-    A state number past the end of ``encoded.states`` stands for many model states at once. For
-    example, one such number covers all strings that are not a prefix of any read's answer.
+    A state number past the end of ``encoded.states`` cannot be printed, because it stands for many
+    model states at once, such as all strings that are not a prefix of any read's answer.
     """
     if encoded.states is None:
         return refuted

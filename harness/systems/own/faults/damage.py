@@ -61,9 +61,9 @@ class Damaged:
         self._syncs: dict[NodeId, SyncLog] = {}
         self._disks: dict[NodeId, FullDisk] = {}
         self._refusals: dict[str, str] = {}
-        """Has an entry for each node whose exit would now be excused by a disk fault.
+        """The nodes that we are watching because a disk fault may make them refuse to run.
 
-        The value is "" while the node runs, and a description of its exit once it has exited.
+        Their exit is not reported as a crash. Each value is "" at first, then describes the exit.
         """
         self._took: dict[NodeId, str] = {}
         """Maps a node to a text that says how its restart with damaged files went."""
@@ -189,9 +189,10 @@ class Damaged:
         return node in self._disks and self._disks[node].refused > 0
 
     def _has_refused(self, death: Death) -> bool:
-        """Return whether damaged files or a full disk excuse a node's exit, so that it is no crash.
+        """Return whether a node's exit is an acceptable refusal to run on a bad disk, not a crash.
 
-        If another method is watching for this exit, leave a description in ``self._refusals``.
+        A node may exit on damaged files or a full disk. If it has an entry in ``self._refusals``,
+        store its exit status and last log line there.
         """
         if death.name not in self._refusals:
             return self._lacks_room(NodeId(death.name))
@@ -200,6 +201,10 @@ class Damaged:
 
 
 def _short(what: str, *lines: str) -> str:
-    """Return "<what>: <last log line>", skipping the lines that Hearsay wrote to the log."""
+    """Summarize a node's failure in one line, such as "exit status 1: bad checksum".
+
+    ``what`` is the first part. The second is the last line that the node itself wrote among
+    ``lines``, an excerpt of its log.
+    """
     theirs = [line.strip() for line in lines if not line.strip().startswith("hearsay:")]
     return ": ".join((what, *(line[:_LINE_MAX] for line in theirs[-1:])))

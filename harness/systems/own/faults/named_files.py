@@ -23,9 +23,9 @@ OUTPUT: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
 BLOCK: Final = 1 << 16
 SPARED: Final = 1 << 14
-"""No bit is flipped within this many bytes of the end of a file.
+"""No bit is flipped in this many bytes at the end of a file: it could pass for a torn write.
 
-If half of what the file has grown during the run is less than this, only that half is spared.
+A file that has grown little is spared less: if the run added 1,000 bytes, about the last 500.
 """
 TORN_MAX: Final = 4
 """The most bytes that a simulated torn write appends: too few to be a whole record."""

@@ -30,7 +30,7 @@ class SharedMap:
     """
 
     def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:
-        """Keep a reference to ``records``, our map, which the caller goes on changing."""
+        """Keep a live view of ``records``: the latest gossip that this node has about each node."""
         self._records = records
         self._has: dict[NodeId, dict[NodeId, Version]] = {}
         """The version of each node's gossip record that a peer is known to have, by peer."""
@@ -86,8 +86,8 @@ class SharedMap:
     def answer_to(self, peer: NodeId, digest: tuple[Digest, ...]) -> tuple[Digest, ...]:
         """Choose the digests (summaries of gossip records) for our reply to a peer's heartbeat.
 
-        ``digest`` holds all of ours, one per node. We leave out those for which the heartbeat
-        carried an equal or newer one. Our digest of the peer's own record is always included.
+        ``digest`` is a tuple that summarizes our record of each node. We skip a node if the
+        heartbeat showed that the peer is up to date about it. We never skip the peer itself.
         """
         told = self._told.pop(peer, NOTHING)
         news = []

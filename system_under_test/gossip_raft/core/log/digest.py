@@ -37,7 +37,7 @@ def results_digest(results: tuple[Result, ...]) -> int:
 
 
 def chain(previous: int, term: int, digest: int) -> int:
-    """Return H[i], given H[i-1] and the term and digest of entry i."""
+    """Extend the hash of a log, ``previous``, by one entry with the given term and digest."""
     return _digest(_CHAINED.pack(previous, term, digest))
 
 

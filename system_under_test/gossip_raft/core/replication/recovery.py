@@ -34,8 +34,8 @@ class Recovery:
     def hear(self, message: Message) -> None:
         """Record whether the sender knows our new incarnation, while we recover from a lost disk.
 
-        A peer that knows it no longer relies on entries that we lost, so recovery waits until all
-        peers do. Call this after ``Gossip.hear``.
+        Recovery waits until every peer has learned of the new incarnation. Until then, a peer may
+        still count on entries that we lost. Call this after ``Gossip.hear``.
         """
         state = self._state
         if not state.recovering:

@@ -94,7 +94,7 @@ class Puller:
         """A cache for ``_is_out_of_place``: the last inputs for which it returned false."""
         self._role: Role | None = None
         self._pulls = False
-        """The cached value of ``_may_pull``, computed when our role was ``_role``."""
+        """A cache of ``_may_pull``, valid as long as our role equals ``self._role``."""
         self.source: NodeId | None = None
         self._recorded_source: NodeId | None = None
         self.wake_at = NEVER
@@ -106,7 +106,7 @@ class Puller:
     # --- requests --------------------------------------------------------------
 
     def report(self) -> None:
-        """Schedule a report to our sync source of new log positions: ours, or those we relay."""
+        """Schedule telling our sync source that our log position, or a relayed one, moved."""
         self._report = True
 
     def request(self) -> None:

@@ -172,7 +172,10 @@ class Writes:
             outbox.answer(message.source, message.request, NotLeader(leader))
 
     def _begin_term(self) -> None:
-        """Find each client's latest unapplied request in the log, once per term that we lead."""
+        """Rebuild ``_pending`` from the unapplied entries, once in each term that we lead.
+
+        It holds each client's latest request, so that a retry is not appended a second time.
+        """
         state = self._state
         if self._leads_term == state.term:
             return

@@ -263,10 +263,10 @@ class FileStorage:
         return recovered.owner is None
 
     def _check_is_new(self) -> None:
-        """Make sure that the node has never run here.
+        """Check that the log is missing or empty only because the node has never run here.
 
         Raises:
-            CorruptLog: It has run here, so its log was lost.
+            CorruptLog: An identity file or a snapshot shows that the node ran here before.
         """
         identity, path = self._directory.identity, self._directory.path
         if identity.exists() or any(map(is_snapshot, path.iterdir())):

@@ -35,7 +35,7 @@ class FaultyFiles(Files):
         self.hindered = 0
         """The number of operations that a condition has slowed or failed."""
         self._room = 0
-        """The number of bytes freed since the disk became full that writes may still use."""
+        """The bytes left on a "full" disk: 0 at first, more once a file is deleted or cut."""
         self._synced: dict[int, int] = {}
         """The number of synced bytes of each open file, by file descriptor."""
 

@@ -137,7 +137,7 @@ _NUMBER: Final = re.compile("[0-9]{1,18}")
 
 @dataclass(frozen=True, slots=True)
 class RawObjects:
-    """The ``/put_all`` objects in a log; ``first`` is the number of older ones compacted away."""
+    """The JSON objects in a log's raw entries, without the oldest ``first`` (compacted away)."""
 
     first: int
     texts: tuple[str, ...]
@@ -237,7 +237,7 @@ class GatewayService:
         return statuses
 
     async def log(self) -> RawObjects | None:
-        """Return the ``/put_all`` objects from the first node that answers, or else ``None``."""
+        """Return the JSON objects in the log's raw entries, or ``None`` if no node answers."""
         for node in self._connections.nodes:
             raw = await self._log_of(node)
             if raw is not None:

@@ -102,9 +102,9 @@ class Heard:
 class DirectedWorld:
     """A cluster in which no time passes and no message moves unless a command says so.
 
-    The argument ``rules`` makes the ``Rules`` object of each node without a planted bug. If
-    ``obeys_rules`` is false, commands that plant bugs are ignored, so that correct nodes run the
-    same schedule.
+    A schedule plants a bug in a node with the command ``rules NODE BUG``. Pass
+    ``obeys_rules=False`` to ignore that command, and so run the same schedule without the bug.
+    Nodes that have no planted bug get their ``Rules`` from the factory passed as ``rules``.
 
     Attributes:
         asked, answered: The requests of clients and the replies to them, in order, since the last

@@ -157,7 +157,7 @@ def sound(data: Path) -> set[str]:
 
 
 def eventually(look: Callable[[], bool]) -> bool:
-    """Return whether ``look`` succeeds within 100 tries, which are slow enough to need no sleep."""
+    """Call ``look`` up to 100 times; return whether it ever returned true."""
     return any(look() for _ in range(100))
 
 

@@ -35,9 +35,9 @@ class Life:
     A message is delivered in the step after it was sent, or never. Only vote requests may also
     arrive later.
 
-    The exhaustive search simplifies its states: a candidate that gets a vote but does not win at
-    once stops being a candidate. To make the states comparable, ``_spent`` records the (candidate,
-    term) of each vote, and the method ``members`` does not report those nodes as candidates.
+    The test looks up each state of this cluster among those that the exhaustive search found. In
+    the search, a candidate that gets a vote but does not win at once stops being a candidate, so
+    ``members`` must report it that way too. ``_spent`` holds the (candidate, term) of each vote.
     """
 
     def __init__(self, rng: random.Random) -> None:

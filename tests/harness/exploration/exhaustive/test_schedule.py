@@ -1,6 +1,7 @@
-"""Schedules that ``hearsay explore`` found show their bugs when they are replayed.
+"""Tests that replay failing schedules from ``hearsay explore``: each must show its bug again.
 
-The search rebuilds its nodes for every step; in a replay they keep running.
+The search rebuilds its nodes for every step, but a replay keeps them running. So these tests show
+that the failures are not caused by the rebuilding.
 """
 
 from __future__ import annotations

@@ -49,7 +49,10 @@ class FromLibrary(Exception):
 
 
 class Theirs(System):
-    """A user's system that is also its own client; ``hooks`` overrides its methods by name."""
+    """A stand-in for a user's system. It serves as the client too: ``connect`` returns ``self``.
+
+    Keyword arguments replace methods: in ``Theirs(ready=f)``, ``ready`` returns ``f()``.
+    """
 
     def __init__(self, **hooks: Callable[[], Any]) -> None:
         self.hooks = hooks
@@ -176,7 +179,7 @@ class PlainClient:
 
 
 class Plain(System):
-    """A system without ``async``."""
+    """A user's system written with ordinary blocking methods instead of ``async def``."""
 
     def __init__(self, blocks: threading.Event) -> None:
         self.blocks = blocks

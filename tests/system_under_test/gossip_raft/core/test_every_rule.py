@@ -190,8 +190,9 @@ UNSEEN: dict[tuple[str, Rule], str] = {
 }
 """The ways to break a method of ``Rules`` that change no transcript, each with the reason.
 
-A key is (method name, wrong function to use instead). Usually a second method makes up for the
-broken one, so a mutant has to break both. Breaking just one fails only ``test_rules``.
+The key ``("has_stepped_down", yes)`` stands for making that method always return true. Usually the
+break stays hidden because another method guards against the same mistake. The unit tests in
+``test_rules`` still catch it.
 """
 
 
@@ -217,8 +218,8 @@ def counted(rule: Rule) -> Rule:
 def differing() -> dict[tuple[str, Rule], list[Path]]:
     """Map each way to break a method of ``Rules`` to the transcripts that may reveal it.
 
-    A key is (method name, wrong function to use instead). A transcript is listed if the two return
-    different results at least once during its replay. The shortest transcripts come first.
+    For example, the key ``("is_contact", yes)`` stands for making that method always return true.
+    It maps to the transcripts in which the real method returns false at least once, shortest first.
     """
     found: dict[tuple[str, Rule], list[Path]] = defaultdict(list)
     differ: set[tuple[str, Rule]] = set()

@@ -73,8 +73,8 @@ def said(
 ) -> Message:
     """Make a message from ``source`` to n0 that carries ``body`` and the gossip ``records``.
 
-    The message says that its sender has recently heard from n0. It also has a ``Digest`` for each
-    record, so that n0 takes the record's node to be alive.
+    The message also says that its sender has recently heard from n0, and includes a heartbeat count
+    (in a ``Digest``) for each record's node, so that n0 considers those nodes alive.
     """
     digest = tuple(Digest(r.node, r.incarnation, r.counter, r.counter) for r in records)
     return Message(source, N0, RequestId(request), Term(term), records, body, digest, hears=True)

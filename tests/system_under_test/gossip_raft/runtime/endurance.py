@@ -220,7 +220,7 @@ class Killer:
 
 
 def _damage(directory: Path, rng: random.Random) -> None:
-    """Flip a bit in the first half of a node's log; at the end it would look like a torn write."""
+    """Flip a bit in a node's log file: in the first half, so it cannot pass for a torn write."""
     wal = directory / "wal.log"
     data = bytearray(wal.read_bytes())
     data[rng.randrange(len(data) // 2)] ^= 1 << rng.randrange(8)

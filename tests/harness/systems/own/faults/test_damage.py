@@ -29,7 +29,10 @@ ELEMENTS = range(1, 50)
 
 
 class Watched(OwnSystem):
-    """A system with helpers to read and extend the set "k1" on a node; it records ``deaths``."""
+    """A system with helpers to read the set at key "k1" on a node, and to add elements to it.
+
+    ``deaths`` gets a string with the node's name and exit status whenever a node's process dies.
+    """
 
     deaths: tuple[str, ...] = ()
 

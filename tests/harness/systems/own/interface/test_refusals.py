@@ -1,4 +1,8 @@
-"""Errors listed in ``refusals`` are recognized, wherever a driver stores their error code."""
+"""Tests of ``is_refusal``: does an exception mean that the database rejected the call?
+
+The user lists such errors, for example by the code "40001". Each client library keeps the code in a
+different place: in an attribute, in the arguments, or in the message.
+"""
 
 from __future__ import annotations
 

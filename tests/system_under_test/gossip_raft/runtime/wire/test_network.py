@@ -70,7 +70,7 @@ class Waiting(dict[tuple[str, RequestId], Any]):
 
 
 class End:
-    """A node's network, and the messages that it received."""
+    """One node's gRPC endpoint, with a queue of the messages that have arrived there."""
 
     def __init__(self, node: str, peers: Mapping[NodeId, str], cluster: str = "test") -> None:
         self.network = GrpcNetwork(NodeId(node), peers, Codec(cluster), TIMEOUT)
