@@ -153,7 +153,7 @@ def main(
             ("bulk, median turn", lambda m: sorted(m.bytes_per_s)[turns // 2] / 1e6, "MB/s"),
             ("connections that echo", lambda m: m.echoed, ""),
             ("opening them", lambda m: m.opening_ns / 1e6, "ms"),
-            ("time for one echo on each", lambda m: m.echoing_ns / 1e6, "ms"),
+            ("one echo on all of them", lambda m: m.echoing_ns / 1e6, "ms"),
         ),
     )
     best = max(found[PROXIED].bytes_per_cpu_s) / 1e6

@@ -1,4 +1,4 @@
-"""The forms of registers and texts: objects with one value that is read whole."""
+"""Parse histories of objects that hold a single value: registers, and strings with appends."""
 
 from __future__ import annotations
 

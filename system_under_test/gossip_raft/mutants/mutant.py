@@ -45,7 +45,7 @@ class Need(Enum):
     FLAPPING = "nodes that are cut off one right after the other"
     STRAGGLING = "messages delayed past an election"
     CHAINS = "nodes that pull from each other"
-    PEACE = "no other faults"
+    PEACE = "a calm run"
     QUIET = "few requests"
     OVERLAP = "several faults at once"
 

@@ -46,7 +46,7 @@ implementation of gossip-Raft, called the "original implementation" below; M = s
 pulling and gossip; \
 R = possible in any Raft; N = found in real systems since 2023 |
 | seen | the system, issue or study in which the bug was seen, if we know of one |
-| needs | the conditions that trigger the bug; "no other faults" means an otherwise calm cluster |
+| needs | the conditions that trigger the bug; a calm run has only the planned faults |
 | nodes | the cluster size needed to show the bug |
 | revealed by | the checks that fail in the bug's directed schedule. Most are Raft \
 [invariants](glossary.md#invariant), or `linearizability` of what clients saw. An \

@@ -90,7 +90,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
     "a node reports its log position without recording it": Lie(
         PositionTold, "The omitted report was true, like all the recorded ones.", omitted
     ),
-    "a snapshot that no other node takes or installs is wrong": Lie(
+    "a snapshot has wrong contents, and no other node takes or installs it": Lie(
         SnapshotTaken,
         "Snapshots are compared with others of the same log, and there is none.",
         lambda e, _: replace(e, image_digest=e.image_digest ^ 1),
