@@ -149,8 +149,8 @@ def main(
         (
             ("round trip of 1 KiB, p50", lambda m: _share(m.round_trips_ns, 0.5) / 1e3, "us"),
             ("round trip of 1 KiB, p99", lambda m: _share(m.round_trips_ns, 0.99) / 1e3, "us"),
-            ("bulk, best turn", lambda m: max(m.bytes_per_s) / 1e6, "MB/s"),
-            ("bulk, median turn", lambda m: sorted(m.bytes_per_s)[turns // 2] / 1e6, "MB/s"),
+            ("bulk, best round", lambda m: max(m.bytes_per_s) / 1e6, "MB/s"),
+            ("bulk, median round", lambda m: sorted(m.bytes_per_s)[turns // 2] / 1e6, "MB/s"),
             ("connections that echo", lambda m: m.echoed, ""),
             ("opening them", lambda m: m.opening_ns / 1e6, "ms"),
             ("one echo on all of them", lambda m: m.echoing_ns / 1e6, "ms"),
@@ -163,7 +163,7 @@ def main(
         (
             ("gRPC call of 1 KiB, p50", lambda m: _share(m.calls_ns, 0.5) / 1e3, "us"),
             ("gRPC call of 1 KiB, p99", lambda m: _share(m.calls_ns, 0.99) / 1e3, "us"),
-            ("CPU time of the proxy per call, best turn", _cpu_us, "us"),
+            ("CPU time of the proxy per call, best round", _cpu_us, "us"),
         ),
     )
 

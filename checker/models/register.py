@@ -78,8 +78,8 @@ class CasRegister:
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
         """Return the value that the register must hold for this call, or None if any value fits.
 
-        That is the value returned. An indeterminate compare-and-set needs its expected value, since
-        it has no effect otherwise.
+        An answered call needs the value that its client got back. An indeterminate compare-and-set
+        needs its expected value, since it has no effect otherwise.
         """
         match call:
             case Read():

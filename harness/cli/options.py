@@ -157,8 +157,8 @@ JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 ExploreOption = Annotated[
     str,
     typer.Option(
-        help="Strategy that chooses the runs: random; coverage (similar to runs that reached new "
-        "states); pct (random priorities of messages).",
+        help="Strategy that chooses the runs: random; coverage (varies earlier runs that reached "
+        "new states); pct (random priorities of messages).",
         autocompletion=one_of("harness.exploration.explorers:EXPLORERS"),
     ),
 ]

@@ -1,12 +1,12 @@
-"""Decide whether a set is linearizable, if no element that was seen was added twice.
+"""Decide whether a set is linearizable; each element that a read shows must be added only once.
 
 Two kinds of histories are covered. In the first, nothing is removed, so the set only grows. The
 reads can then be ordered by size, and each element was added between the last read that lacks it
 and the first that has it. In the second, no op reads the whole set, so each element is judged as an
 object of its own.
 
-Example of a violation: "a" is added during the time [0, 1] and "b" during [2, 5]. A read during [3,
-4] returns {"b"}. It lacks "a", although that addition had ended before the read began.
+Example of a violation: "a" is added during the time [0, 1] and "b" during [2, 5]. A read during
+[3, 4] returns {"b"}. It lacks "a", although that addition had ended before the read began.
 """
 
 from __future__ import annotations

@@ -216,7 +216,7 @@ class NodeProcess:
         await self._suffer(HealClock())
 
     async def repair_disk(self) -> None:
-        """Lift all conditions of the disk."""
+        """End all faults that were injected into the disk."""
         for condition in tuple(self._conditions):
             if not isinstance(condition, CLOCK_CONDITIONS):
                 await self.lift(condition)
