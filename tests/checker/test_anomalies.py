@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.anomalies import _RULES, headline_of, rule_broken_by
 from hearsay.checker.consistency_models import RULES_OUT
 from hearsay.checker.raft.findings import Invariant
 from hearsay.checker.verdict import Anomaly
@@ -10,9 +10,12 @@ from hearsay.checker.verdict import Anomaly
 
 @pytest.mark.parametrize("kind", [*RULES_OUT, *(each.kind for each in Invariant)])
 def test_every_anomaly_of_transactions_and_every_invariant_has_its_rule_in_words(kind: str) -> None:
-    words = set(rule_broken_by(kind).split())
-    assert words, "say in checker/anomalies.py which rule this breaks"
-    assert words & {"must", "may"}, "word the rule as an obligation, or it reads like a finding"
+    assert rule_broken_by(kind), "say in checker/anomalies.py which rule this breaks"
+
+
+def test_every_rule_is_worded_as_an_obligation() -> None:
+    findings = [rule for rule in _RULES.values() if not {"must", "may"} & set(rule.split())]
+    assert findings == [], 'use "must" or "may only", or the rule reads like a finding'
 
 
 def test_an_anomaly_in_real_time_says_so() -> None:

@@ -153,7 +153,7 @@ class Retries(Enum):
     An unanswered operation ends as indeterminate, at its deadline or when its connection breaks.
     """
     EXACTLY_ONCE = "exactly-once"
-    """Also resend requests that may have been executed.
+    """Resend every unanswered request, even one that may have been executed.
 
     A resent write keeps its client ID and sequence number, so the cluster executes it only once.
     """

@@ -193,12 +193,10 @@ class _Replay:
         base, last = self.base.index, self.base.index + len(self.log)
         if record.truncate_from is not None:
             if not base < record.truncate_from <= last + 1:
-                outside = (
-                    f"the log ends at {last}"
-                    if record.truncate_from > last
-                    else "that entry is compacted"
+                return (
+                    f"it drops entries from {record.truncate_from} on, but the log ends at {last}"
+                    f" and is compacted up to {base}"
                 )
-                return f"it drops entries from {record.truncate_from} on, but {outside}"
             last = record.truncate_from - 1
         for entry in record.entries:
             if entry.index != last + 1:

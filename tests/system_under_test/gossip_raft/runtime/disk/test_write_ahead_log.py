@@ -124,7 +124,9 @@ def test_a_gap_in_the_entries_is_corruption() -> None:
 
 def test_a_truncation_beyond_the_log_is_corruption() -> None:
     data, _ = written((Persist(hard(), LogIndex(3), ()),))
-    with pytest.raises(CorruptLog, match="drops entries from 3 on, but the log ends at 0"):
+    with pytest.raises(
+        CorruptLog, match="from 3 on, but the log ends at 0 and is compacted up to 0"
+    ):
         recover(data, FILE)
 
 
