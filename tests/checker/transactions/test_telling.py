@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from hearsay.checker.transactions.check import check
+from hearsay.checker.transactions.checker import KeyAssumptions
 from hearsay.checker.transactions.polygraph.missing import fewest
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.notation import parse_history
@@ -58,3 +59,27 @@ def test_a_proof_that_nobody_could_follow_is_looked_for_again_further_around() -
 
     assert set(fewest(range(36, 56), 100, fails)) == short
     assert set(fewest(range(36, 56), 100, lambda rows: {40, 41} <= set(rows))) == {40, 41}
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        (
+            """
+            0: write x 1                                       [0, 9]
+            1: txn { read x; read x; write x 2 } -> nil | 1    [0, 9]""",
+            "T2 read x -> 1, which T1 wrote, and overwrote it with 2",
+        ),
+        (
+            """
+            0: txn { write x 1; read y } -> 1    [0, 1]
+            0: txn { write x 2; write y 1 }      [2, 3]""",
+            "T1 wrote 1 to x, and T2 overwrote it with 2 (assuming that",
+        ),
+    ],
+)
+def test_the_order_of_two_writes_is_said_to_be_read_or_assumed(text: str, reason: str) -> None:
+    assumed = KeyAssumptions(sequential_keys=True)
+    verdict = check(parse_history(text), workload="wr", models=["serializable"], assumed=assumed)
+    assert isinstance(verdict, Invalid)
+    assert any(reason in line for anomaly in verdict.anomalies for line in anomaly.details)
