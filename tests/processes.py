@@ -1,4 +1,4 @@
-"""Run Python in a process of its own, and wait for processes to end."""
+"""Run Python in a process of its own, and wait for what other processes do."""
 
 from __future__ import annotations
 
@@ -6,7 +6,10 @@ import os
 import select
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
+
+from hearsay.harness.wall_clock import deadline_after
 
 ROOT = Path(__file__).parents[1]
 TIMEOUT_S = 120
@@ -28,6 +31,16 @@ def python(*arguments: str | Path, cwd: Path = ROOT, **variables: str) -> str:
     )
     assert done.returncode == 0, done
     return done.stdout
+
+
+def eventually(holds: Callable[[], bool]) -> None:
+    """Call ``holds`` until it returns true; fail the test if that takes more than ``TIMEOUT_S``.
+
+    The limit is a time, because a fast machine uses up any number of calls too early.
+    """
+    over = deadline_after(TIMEOUT_S)
+    while not holds():
+        assert not over(), f"the condition is still false after {TIMEOUT_S} s"
 
 
 def wait_until_dead(*pids: int) -> None:

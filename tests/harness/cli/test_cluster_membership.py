@@ -6,7 +6,7 @@ import json
 import signal
 import ssl
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -15,6 +15,7 @@ import pytest
 
 from hearsay.harness.cli.cluster import membership
 from tests.harness.cli.hearsay import ROOT, TIMEOUT_S, command, hearsay_here
+from tests.processes import eventually
 
 pytestmark = pytest.mark.live
 
@@ -51,11 +52,6 @@ def with_certificates(data: Path) -> httpx.Client:
     context = ssl.create_default_context(cafile=certificates / "ca.pem")
     context.load_cert_chain(certificates / "_clients.pem", certificates / "_clients.key")
     return httpx.Client(verify=context, timeout=TIMEOUT_S)
-
-
-def eventually(look: Callable[[], bool]) -> None:
-    """Call ``look`` until it succeeds, because the gateway takes seconds to learn of new nodes."""
-    assert any(look() for _ in range(200))
 
 
 @pytest.mark.deep

@@ -20,6 +20,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, LOOPBACK
 from tests.harness.cli.cluster.test_up import STOP_TIMEOUT_S, children_of
 from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay_here
+from tests.processes import eventually
 
 TLS = {"tls": {"directory": "certificates"}}
 
@@ -57,8 +58,7 @@ def test_parts_on_different_hosts_form_a_cluster(tmp_path: Path) -> None:
         context = ssl.create_default_context(cafile=keys / "ca.pem")
         context.load_cert_chain(keys / "_clients.pem", keys / "_clients.key")
         with httpx.Client(verify=context, timeout=TIMEOUT_S, trust_env=False) as http:
-            answers = (http.post(f"{url}/put_all", json=[{"a": 1}]) for _ in range(10))
-            assert any(answer.status_code == 200 for answer in answers)
+            eventually(lambda: http.post(f"{url}/put_all", json=[{"a": 1}]).status_code == 200)
             assert http.get(f"{url}/log", headers={"Host": "evil.example"}).status_code == 421
 
         (keys / "ca.key").unlink()

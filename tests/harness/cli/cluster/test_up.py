@@ -9,7 +9,7 @@ import shutil
 import signal
 import ssl
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -23,7 +23,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
 from hearsay.system_under_test.names import NodeId
 from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay, hearsay_here
-from tests.processes import wait_until_dead
+from tests.processes import eventually, wait_until_dead
 
 STOP_TIMEOUT_S = 20
 
@@ -133,7 +133,7 @@ def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> 
     assert not (tmp_path / "n1").exists()
     with cluster_up(tmp_path, "--rebuild") as (_, url):
         assert httpx.post(f"{url}/put_all", json=[{"a": 2}], timeout=TIMEOUT_S).status_code == 200
-        assert eventually(lambda: "n1" in sound(tmp_path))
+        eventually(lambda: "n1" in sound(tmp_path))
     damaged = tmp_path / "n2" / "wal.log"
     data = bytearray(damaged.read_bytes())
     data[40] ^= 1
@@ -142,10 +142,10 @@ def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> 
     assert done.returncode == 4, done
     assert "wal.log: offset" in done.stderr
     with cluster_up(tmp_path, "--rebuild") as (_, url):
-        assert eventually(lambda: sound(tmp_path) == {"n0", "n1", "n2"})
+        eventually(lambda: sound(tmp_path) == {"n0", "n1", "n2"})
         # For a moment, the node that answers may not have applied all entries.
         kept = [{"a": 1}, {"a": 2}]
-        assert eventually(lambda: httpx.get(f"{url}/log", timeout=TIMEOUT_S).json() == kept)
+        eventually(lambda: httpx.get(f"{url}/log", timeout=TIMEOUT_S).json() == kept)
 
 
 def sound(data: Path) -> set[str]:
@@ -154,11 +154,6 @@ def sound(data: Path) -> set[str]:
     nodes = {name: it for name, it in json.loads(done.stdout)["nodes"].items() if it is not None}
     records = {name: [r for r in it["records"] if r["node"] == name] for name, it in nodes.items()}
     return {name for name, own in records.items() if own and not own[0]["recovering"]}
-
-
-def eventually(look: Callable[[], bool]) -> bool:
-    """Call ``look`` up to 100 times; return whether it ever returned true."""
-    return any(look() for _ in range(100))
 
 
 def test_status_without_a_configuration_is_bad_input(tmp_path: Path) -> None:

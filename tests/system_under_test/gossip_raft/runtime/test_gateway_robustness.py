@@ -36,6 +36,7 @@ from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import BODY_B
 from hearsay.system_under_test.gossip_raft.runtime.gateway.idempotency import IdempotentRequests
 from hearsay.system_under_test.gossip_raft.runtime.wire.certificates import make_certificates
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from tests.processes import TIMEOUT_S
 from tests.system_under_test.gossip_raft.runtime.gateway.test_gateway import unexpected
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
@@ -135,26 +136,26 @@ async def put(http: httpx.AsyncClient, value: object, key: str) -> httpx.Respons
 
 async def put_until_known(http: httpx.AsyncClient, value: object, key: str) -> int:
     """Put ``value``, retrying until that succeeds; return its log index."""
-    for _ in range(20):
-        try:
-            answer = await put(http, value, key)
-        except httpx.TransportError:
-            continue
-        assert answer.status_code in {200, 503, 504}, answer.text
-        if answer.status_code == 200:
-            index: int = answer.json()["index"]
-            return index
-    raise AssertionError("the cluster never came back")
+    async with asyncio.timeout(TIMEOUT_S):
+        while True:
+            try:
+                answer = await put(http, value, key)
+            except httpx.TransportError:
+                continue
+            assert answer.status_code in {200, 503, 504}, answer.text
+            if answer.status_code == 200:
+                index: int = answer.json()["index"]
+                return index
 
 
 async def written(cluster: LiveCluster, http: httpx.AsyncClient) -> list[object]:
     """Wait for a leader, then read the gateway's ``/log`` until it is not empty; return it."""
     await cluster.leader()
-    for _ in range(20):
-        objects: list[object] = (await http.get("/log")).json()
-        if objects:
-            return objects
-    raise AssertionError("the log stays empty")
+    objects: list[object] = []
+    async with asyncio.timeout(TIMEOUT_S):
+        while not objects:
+            objects = (await http.get("/log")).json()
+    return objects
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
