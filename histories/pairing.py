@@ -148,7 +148,7 @@ class _Pairing:
                     node="" if completed is None else completed.node,
                 )
             )
-        # ``take`` has checked all laws of ``Op``, event by event.
+        # ``take`` has already checked the invariants of ``Op``, event by event.
         windows = tuple(self._window(began) for began in self.faults_began.values())
         return History(tuple(ops), windows, self.last_reads_from)
 
@@ -197,8 +197,10 @@ class _Pairing:
                 "op", f"op {event.op} completes, but is not in progress on process {event.process}"
             )
         invoked = self.invocations[event.op]
-        if not invoked.time <= event.time < FOREVER:
+        if event.time < invoked.time:
             raise self._broken("time", f"op {event.op} completed before it was invoked")
+        if event.time >= FOREVER:
+            raise self._broken("time", f"op {event.op} has a time that is too large: {event.time}")
         outcome = event.outcome
         if isinstance(outcome, Ok) and not answers_with(invoked.call, len(outcome.values)):
             raise self._broken(

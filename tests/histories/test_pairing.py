@@ -143,3 +143,9 @@ def test_malformed_sequences_are_refused_with_file_line_and_field(
         line,
         field,
     )
+
+
+@pytest.mark.parametrize(("time", "said"), [(0, "before it was invoked"), (FOREVER, "too large")])
+def test_a_completion_is_refused_for_the_right_reason(time: int, said: str) -> None:
+    with pytest.raises(MalformedHistory, match=said):
+        pair([Opened(), invoked(0, 1), completed(0, time)], file="journal.jsonl")
