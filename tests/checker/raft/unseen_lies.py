@@ -76,7 +76,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         lambda e, _: replace(e, client="nobody"),
     ),
     "a node answers a client without recording it": Lie(
-        Answered, "The client has the answer, and its history is checked by itself.", omitted
+        Answered, "The answer is still in the clients' history, which has its own check.", omitted
     ),
     "a node reports a shorter log than it has": Lie(
         PositionTold,
@@ -88,7 +88,7 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         VoteTold, "A promise that is made twice is the same promise.", lambda e, _: (e, e)
     ),
     "a node reports its log position without recording it": Lie(
-        PositionTold, "The omitted report was true, like all the recorded ones.", omitted
+        PositionTold, "The check only asks whether each recorded report is true.", omitted
     ),
     "a snapshot has wrong contents, and no other node takes or installs it": Lie(
         SnapshotTaken,
