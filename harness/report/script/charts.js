@@ -1,6 +1,6 @@
-// Latency, rates and commit points over time, drawn by uPlot on the time axis of the overview.
+// Charts of latency, call rates and commit points over time, drawn by uPlot.
 //
-// uPlot's own zooming is off: the view of the page sets the horizontal scale of every chart.
+// uPlot's own zooming is off: the shared view `overview` sets the time axis of every chart.
 
 import uPlot from "uplot";
 import { BEGIN, END, OUTCOMES, SHADES, faultsDuring, lastBefore, nameOfFault, nodes, names, ops, series, unavailable } from "./data.js";
@@ -24,7 +24,8 @@ const FUNCTION_COLOURS = ["node-0", "node-1", "node-2", "node-3", "node-4", "nod
 const steppedAfter = /** @type {any} */ (uPlot.paths).stepped({ align: 1 });
 const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-/** A value between two gaps is no line: it gets a dot. @param {uPlot} plot @param {number} at */
+/** Return the indices of the values that lie between two gaps. They get a dot, since no line shows them.
+ * @param {uPlot} plot @param {number} at */
 function lonely(plot, at) {
   const values = /** @type {Values} */ (plot.data[at]), found = [];
   const missing = (/** @type {number} */ i) => values[i] === null || values[i] === undefined;
@@ -32,7 +33,7 @@ function lonely(plot, at) {
   return found;
 }
 
-/** Runs `paint` in CSS pixels: uPlot's canvas is in device pixels.
+/** Run `paint` with coordinates in CSS pixels; uPlot's canvas uses device pixels.
  * @param {uPlot} plot @param {(context: CanvasRenderingContext2D, box: Box) => void} paint */
 function onPixels(plot, paint) {
   const ratio = uPlot.pxRatio, { ctx, bbox } = plot;
@@ -43,10 +44,10 @@ function onPixels(plot, paint) {
   ctx.restore();
 }
 
-/** What the colours mean. @param {string} id @param {[string, string][]} parts Names and colours */
+/** Fill in a chart's legend. @param {string} id @param {[string, string][]} parts Names and colours */
 function key(id, parts) {
   byId(id).replaceChildren(...parts.map(([name, shade]) => {
-    // One element holds both, so that a line never breaks between a colour and its name.
+    // A colour and its name share one element, so that the line never breaks between them.
     const both = document.createElement("span"), mark = document.createElement("i");
     mark.style.background = `var(--${shade})`;
     both.append(mark, name);
@@ -70,7 +71,7 @@ function nearest(instants, time) {
 /** @type {Map<string, {plot: HTMLElement, host: HTMLElement, chart: Chart, drawn: uPlot}>} */
 const charts = new Map();
 
-/** Draws a chart where there was none, or another one. @param {string} id @param {Chart} chart */
+/** Draw a chart in the element `id`, replacing any earlier one. @param {string} id @param {Chart} chart */
 function show(id, chart) {
   const known = charts.get(id);
   if (known) {
@@ -105,7 +106,8 @@ function show(id, chart) {
   });
 }
 
-/** What the lines say at `time`. @param {Chart} chart @param {number} time @returns {Line[] | null} */
+/** Return the tooltip for `time`: the value of each line, and the active faults.
+ * @param {Chart} chart @param {number} time @returns {Line[] | null} */
 function described({ instants, values, lines, format, stepped }, time) {
   const at = stepped ? lastBefore(instants, time) : nearest(instants, time);
   if (time < view.from || time > view.to || at < 0) return null;
@@ -157,7 +159,8 @@ function draw(plot, host, { height, instants, values, lines, scale, format, unde
   return new uPlot(/** @type {any} */ (options), /** @type {any} */ ([instants, ...values]), host);
 }
 
-/** The quantiles and rates of one function, or of all. @param {string} name */
+/** Return the quantiles and rates of the named function, or of all calls if no function has that name.
+ * @param {string} name */
 const seriesOf = (name) => series.functions.find((one) => one.name === name) ?? series.all;
 let chosenFunction = "";
 
@@ -182,7 +185,8 @@ function startLatency() {
     ["that failed", "fail"], ["unknown (at the top)", "info"]]);
 }
 
-/** Tells where the dot of a call is, in CSS pixels, if it is visible. @param {uPlot} plot @param {Box} box */
+/** Return a function that gives the position of a call's dot in CSS pixels, or null if the dot is not visible.
+ * @param {uPlot} plot @param {Box} box */
 function dots(plot, box) {
   const [low, high] = [plot.scales.y.min, plot.scales.y.max].map((end) => Math.log(/** @type {number} */ (end)));
   const across = (box.right - box.left) / view.span, up = (box.bottom - box.top) / (high - low);
@@ -194,7 +198,8 @@ function dots(plot, box) {
   };
 }
 
-/** The call whose dot is under the pointer, -1 if there is none. @param {uPlot} plot @param {PointerEvent} event */
+/** Return the row of the call whose dot is under the pointer, or -1.
+ * @param {uPlot} plot @param {PointerEvent} event */
 function dotAt(plot, event) {
   const area = plot.root.getBoundingClientRect(), x = event.clientX - area.left, y = event.clientY - area.top;
   let found = -1, best = 6;
@@ -213,7 +218,8 @@ function eachVisible(visit) {
   for (let i = Math.max(0, lastBefore(ops.invoked, view.from - longest)); i < ops.count && ops.invoked[i] <= view.to; i++) visit(i);
 }
 
-/** One dot a call, and no dot twice; calls that were never answered have no latency and stand at the top.
+/** Draw a dot for each call, unless a dot with the same or a worse outcome already covers that spot.
+ * Indeterminate calls are drawn at the top edge, at the time of their invocation.
  * @type {Paint} */
 function scatter(context, plot, box) {
   const visible = ops.count * view.span / (END - BEGIN);
@@ -269,11 +275,12 @@ function startRate() {
     .../** @type {[string, string][]} */ (unavailable.length ? [["no answers", "ink"]] : [])]);
 }
 
-/** The values that hold somewhere in the visible interval. @template T @param {number[]} instants @param {T[]} values */
+/** Return the values that a step function takes in the visible interval.
+ * @template T @param {number[]} instants @param {T[]} values */
 const inSight = (instants, values) =>
   values.slice(Math.max(0, lastBefore(instants, view.from)), lastBefore(instants, view.to) + 1);
 
-/** Writes what rates that do not fit are, at the top where they are cut off.
+/** Label the peaks that are cut off at the top of the chart with their rates.
  * @param {CanvasRenderingContext2D} context @param {uPlot} plot @param {Box} box @param {number[]} instants
  * @param {number[][]} rates @param {number} top */
 function tellPeaks(context, plot, box, instants, rates, top) {

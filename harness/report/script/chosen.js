@@ -1,18 +1,18 @@
-// What the reader has selected: an operation, a moment, an anomaly, and which operations are shown.
+// The reader's selection: an operation, a moment, an anomaly, and the operations that pass the filters.
 
 import { BEGIN, END, TIMED, anomalies, completedAt, ops } from "./data.js";
 import { invalidate } from "./paint.js";
 import { View } from "./view.js";
 
 const margin = (END - BEGIN) * 0.005, shortest = TIMED ? 1e4 : 4;
-/** The interval that all plots but the messages share. */
+/** The time interval shown by all plots except the message diagram. */
 export const overview = new View(BEGIN - margin, END + margin, shortest);
-/** The interval of the messages, which are too fast for that. */
+/** The time interval of the message diagram. Messages are too brief to see at the scale of the overview. */
 export const closeUp = new View(BEGIN - margin, END + margin, shortest);
 const CLOSE = TIMED ? 60e6 : 20;
 
-/** @typedef {{row: number, moment: number | null, anomaly: number}} Picked `row` is -1 without an operation;
- * `anomaly` is the one whose evidence is red */
+/** @typedef {{row: number, moment: number | null, anomaly: number}} Picked `row` is -1 if no operation is selected;
+ * `anomaly` is the index of the anomaly whose evidence is drawn in red */
 /** @type {Picked} */
 export const picked = { row: -1, moment: null, anomaly: 0 };
 /** @type {Uint8Array | null} */
@@ -21,13 +21,14 @@ let kept = null;
 const listeners = [];
 
 const proofs = anomalies.map((one) => new Set(one.culprit === null ? one.evidence : [...one.evidence, one.culprit]));
-/** Whether an operation is evidence of an anomaly, else of the selected one. @param {number} row @param {number} anomaly */
+/** Return whether an operation is evidence of `anomaly`, which defaults to the selected one.
+ * @param {number} row @param {number} anomaly */
 export const isProof = (row, anomaly = picked.anomaly) => proofs[anomaly]?.has(ops.index[row]) ?? false;
 
-/** @param {() => void} listener Called when something else is selected */
+/** @param {() => void} listener Called whenever the selection changes */
 export const onPicked = (listener) => { listeners.push(listener); };
 
-/** @param {number} row @param {number | null} moment Else when it was answered, or called */
+/** @param {number} row @param {number | null} moment Defaults to the completion, or the invocation if unanswered */
 export function pickOp(row, moment = null) {
   picked.row = row;
   picked.moment = moment ?? (row < 0 ? null : completedAt(row) < 0 ? ops.invoked[row] : completedAt(row));
@@ -55,7 +56,7 @@ function tell() {
   invalidate();
 }
 
-/** @param {Uint8Array | null} mask A one for each operation that is shown; null for all */
+/** @param {Uint8Array | null} mask 1 for each operation to show; null shows all */
 export function keep(mask) {
   kept = mask;
   invalidate();

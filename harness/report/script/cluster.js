@@ -1,5 +1,5 @@
-// The nodes over time: of each its role and term, when it was down, whom it copied its log from, and from
-// whom it was cut off.
+// The plot of the nodes over time. It shows each node's role and term, its outages, its sync source, and the
+// nodes from which it was cut off.
 
 import { ROLES, END, anomalies, faults, faultsDuring, lastBefore, nameOfFault, names, nodes, valueAt } from "./data.js";
 import { overview, pickMoment, picked } from "./chosen.js";
@@ -15,18 +15,20 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 /** @typedef {{from: number, to: number, life: string, role: string, term: number | null}} Stretch */
 
 const ROW = 54, STRIP = 12, TOP = anomalies.length ? 20 : 6, AXIS = 22, view = overview;
-/** The height of the bar that tells a node's role and term. */
+/** The height of the bar that shows a node's role and term. */
 export const BAND = 20;
 const bottom = TOP + nodes.length * ROW;
 
-/** The faults that cut links of a node: whom it did not hear, and who did not hear it. @param {NodeLife} node */
+/** Return the faults that cut a node's links. For each fault, `silent` lists the peers that the node could not hear,
+ * and `deaf` the peers that could not hear the node. @param {NodeLife} node */
 const cutsOf = ({ name }) => faults.map((fault) => ({
   fault, silent: fault.cuts.filter(([, to]) => to === name).map(([from]) => from),
   deaf: fault.cuts.filter(([from]) => from === name).map(([, to]) => to),
 })).filter(({ silent, deaf }) => silent.length || deaf.length);
 const cuts = new Map(nodes.map((node) => [node.name, cutsOf(node)]));
 
-/** Between whom and a node nothing passed at `time`, by direction. @param {NodeLife} node @param {number} time */
+/** Describe which of a node's links were cut at `time`: "cut off from n1; does not hear n2".
+ * @param {NodeLife} node @param {number} time */
 function cutOffAt(node, time) {
   const now = (cuts.get(node.name) ?? []).filter(({ fault }) => fault.began <= time && time < fault.ended);
   const silent = new Set(now.flatMap((one) => one.silent)), deaf = new Set(now.flatMap((one) => one.deaf));
@@ -39,7 +41,7 @@ function cutOffAt(node, time) {
 const paused = new Map(nodes.map((node) => [node.name,
   faults.filter((fault) => /pause|stop/.test(fault.kind) && fault.nodes.includes(node.name))]));
 
-/** What a node was doing at `time`. @param {NodeLife} node @param {number} time */
+/** Return the state of a node at `time`. @param {NodeLife} node @param {number} time */
 export function stateAt(node, time) {
   const down = node.down.find(([from, to]) => from <= time && time < to);
   const isUnborn = node.boots.length > 0 && time < node.boots[0][0];
@@ -58,7 +60,8 @@ export function stateAt(node, time) {
   };
 }
 
-/** The stretches of time in which a node went on doing the same. @param {NodeLife} node */
+/** Split a node's timeline into stretches in which its role, term and `life` (running, down, …) stay the same.
+ * @param {NodeLife} node */
 function stretchesOf(node) {
   const turns = [node.boots[0]?.[0] ?? 0, ...node.roles.at, ...node.terms.at, ...node.down.flatMap(([from, to]) => [from, to]),
     ...(paused.get(node.name) ?? []).flatMap((fault) => [fault.began, fault.ended])].filter((at) => at < END);
@@ -74,7 +77,8 @@ function stretchesOf(node) {
 }
 const stretches = nodes.map(stretchesOf);
 
-/** From whom a node was cut off, and from when to when; faults may overlap. @param {NodeLife} node */
+/** Return the intervals in which a node had cut links, each with a description. Faults may overlap, so an interval
+ * ends wherever one of them begins or ends. @param {NodeLife} node */
 function absencesOf(node) {
   const turns = (cuts.get(node.name) ?? []).flatMap(({ fault }) => [fault.began, fault.ended]).sort((a, b) => a - b);
   return turns.map((from, i) => ({ from, to: turns[i + 1] ?? from, told: cutOffAt(node, from) }))
@@ -82,8 +86,8 @@ function absencesOf(node) {
 }
 const absences = nodes.map(absencesOf);
 
-/** The visible stretches of a node, with their sides on the screen.
- * @param {number} place Of the node @param {import("./view.js").View} shown @param {number} width
+/** Call `visit` for each visible stretch of a node, with its left and right edge in pixels.
+ * @param {number} place Index into `nodes` @param {import("./view.js").View} shown @param {number} width
  * @param {(stretch: Stretch, left: number, right: number) => void} visit */
 function eachStretch(place, shown, width, visit) {
   for (const stretch of stretches[place]) {
@@ -93,9 +97,9 @@ function eachStretch(place, shown, width, visit) {
   }
 }
 
-/** The role and term of a node over time, as a bar.
+/** Draw a node's role and term over time as a bar.
  * @param {CanvasRenderingContext2D} context @param {import("./view.js").View} shown @param {number} width
- * @param {number} place Of the node @param {number} top */
+ * @param {number} place Index into `nodes` @param {number} top */
 export function drawLife(context, shown, width, place, top) {
   const own = nodeColour(names.indexOf(nodes[place].name));
   context.textAlign = "left";
@@ -129,7 +133,7 @@ function drawNode(context, width, place) {
     strip(context, width, "cut", [told, told.replace(/cut off from |does not hear |not heard by /g, "")], top + BAND + STRIP + 2, from, to);
 }
 
-/** Names the selected anomaly above the nodes, where it hides nothing, and marks those whose events show it.
+/** Write the selected anomaly's name above the rows, where it hides nothing, and mark the nodes involved.
  * @param {CanvasRenderingContext2D} context @param {number} width */
 function drawAnomaly(context, width) {
   const anomaly = anomalies[picked.anomaly];
@@ -147,7 +151,8 @@ function drawAnomaly(context, width) {
   });
 }
 
-/** Whom a node copied its log from. @param {CanvasRenderingContext2D} context @param {number} width @param {NodeLife} node
+/** Draw a strip for each sync source that a node had between `from` and `to`.
+ * @param {CanvasRenderingContext2D} context @param {number} width @param {NodeLife} node
  * @param {number} y @param {number} from @param {number} to */
 function drawSources(context, width, node, y, from, to) {
   const { at, value } = node.sources;
@@ -167,7 +172,7 @@ function strip(context, width, shade, texts, y, from, to) {
   fitted(context, texts, left + 4, right - 2, y + STRIP / 2 + 0.5);
 }
 
-/** The name of a node left of its row.
+/** Draw a label, such as a node's name, to the left of a row.
  * @param {CanvasRenderingContext2D} context @param {string} text @param {number} y @param {string} shade */
 export function rowLabel(context, text, y, shade = "ink") {
   context.fillStyle = colour(shade);

@@ -1,4 +1,4 @@
-// What the page was made from: harness/report/payload.py writes it, this reads it.
+// Decode the data that is embedded in the page. harness/report/payload.py writes it.
 
 /**
  * @typedef {{number: number, kind: string, nodes: string[], detail: string, meaning: string, began: number,
@@ -7,11 +7,12 @@
  * @typedef {{name: string, boots: [number, number, number][], down: [number, number, string][], roles: Track,
  *   terms: Track, commits: Track, logIndex: Track, logTerm: Track, sources: Track}} NodeLife
  * @typedef {{kind: string, at: number, from: number, to: number, evidence: number[], culprit: number | null,
- *   order: number[], nodes: string[], names: Record<string, string>, states: string[]}} Anomaly `names` are those of the
- *   transactions in a cycle, by the index of the operation
+ *   order: number[], nodes: string[], names: Record<string, string>, states: string[]}} Anomaly `names` maps the
+ *   index of each operation in a dependency cycle to the name of its transaction
  */
 
-/** Columns travel as base64 of LEB128 of the zigzag of their differences, their length first.
+/** Decode a column of integers that harness/report/packing.py packed. The text is Base64 of LEB128 numbers: first
+ * the column's length, then each value's difference from the previous one, in zigzag coding.
  * @param {string} text @returns {Float64Array} */
 export function unpack(text) {
   const raw = atob(text);
@@ -48,7 +49,7 @@ export const BEGIN = raw.begin;
 /** @type {number} */
 export const END = raw.end;
 export const OUTCOMES = ["ok", "failed", "unknown"];
-/** The colours of outcomes. */
+/** The name of the colour for each of `OUTCOMES`. */
 export const SHADES = ["ok", "fail", "info"];
 /** @type {Fault[]} */
 export const faults = raw.faults;
@@ -61,7 +62,8 @@ export const unavailable = raw.unavailable;
 export const anomalies = raw.anomalies;
 
 const columns = raw.ops;
-/** One array a column, rows by invocation. `took` is the latency, -1 where nobody answered. */
+/** The drawn operations, as one array per column. A `row` is an index into these arrays, which are sorted by
+ * invocation. `took` is the latency, or -1 if no answer came. */
 export const ops = {
   count: /** @type {number} */ (columns.count),
   index: unpack(columns.index),
@@ -85,7 +87,7 @@ export const ops = {
 
 /** @type {string[]} */
 export const ROLES = raw.cluster.roles;
-/** All names that stand in tracks and messages: the nodes, clients, and others that were told of. */
+/** The names that sync sources and messages refer to by index: the nodes, the clients, and any other peers. */
 export const names = /** @type {string[]} */ (raw.cluster.names);
 /** @type {NodeLife[]} */
 export const nodes = raw.cluster.nodes.map((/** @type {any} */ node) => ({
@@ -95,7 +97,7 @@ export const nodes = raw.cluster.nodes.map((/** @type {any} */ node) => ({
 }));
 
 const told = raw.messages;
-/** Arrows by departure; `took` is -1 for what did not arrive, as far as is known. */
+/** The messages, as columns sorted by departure. `took` is -1 if a message is not known to have arrived. */
 export const messages = {
   departed: unpack(told.departed),
   took: unpack(told.took),
@@ -107,7 +109,7 @@ export const messages = {
   texts: /** @type {string[]} */ (told.texts),
 };
 
-/** The last place whose time is not later than `time`, -1 if there is none.
+/** Return the index of the last of the sorted `times` that is at most `time`, or -1 if there is none.
  * @param {ArrayLike<number>} times @param {number} time */
 export function lastBefore(times, time) {
   let low = 0, high = times.length;
@@ -118,19 +120,21 @@ export function lastBefore(times, time) {
   return low - 1;
 }
 
-/** What a track says at `time`, null before it begins. @param {Track} track @param {number} time */
+/** Return the value of a track (a step function) at `time`, or null before its first step.
+ * @param {Track} track @param {number} time */
 export function valueAt(track, time) {
   const place = lastBefore(track.at, time);
   return place < 0 ? null : track.value[place];
 }
 
-/** The row of the operation with that index of the run, -1 if it is not drawn. @param {number} index */
+/** Return the row of the operation with this history index, or -1 if it is not drawn. @param {number} index */
 export function rowOf(index) {
   const place = lastBefore(ops.index, index);
   return place >= 0 && ops.index[place] === index ? place : -1;
 }
 
-/** The anomaly whose order, or whose break, the operation belongs to. @param {number} row */
+/** Return the anomaly whose culprit (first impossible answer) is this operation, or else one whose `order`
+ * contains it. @param {number} row */
 export function explainedBy(row) {
   const index = ops.index[row];
   return anomalies.find((one) => one.culprit === index) ?? anomalies.find((one) => one.order.includes(index));
@@ -140,7 +144,7 @@ export function explainedBy(row) {
 export const callOf = (row) => ops.texts[ops.call[row]];
 /** @param {number} row */
 export const answerOf = (row) => ops.texts[ops.answer[row]];
-/** Since when the answer was known, -1 if it never was. @param {number} row */
+/** Return when the operation was answered, or -1 if it never was. @param {number} row */
 export const completedAt = (row) => ops.took[row] < 0 ? -1 : ops.invoked[row] + ops.took[row];
 /** @param {Fault} fault */
 export const nameOfFault = (fault) => `${fault.number} ${fault.kind} ${fault.nodes.join(", ")}`.trim();

@@ -1,4 +1,5 @@
-// All about what is selected: the operation, its place in a linearization, and every node at that moment.
+// The details panel. It shows the selected operation, its place in a linearization, and the state of every node
+// at the selected moment.
 
 import {
   END, anomalies, answerOf, callOf, completedAt, explainedBy, faults, faultsDuring, nameOfFault, nodes, ops, rowOf,
@@ -33,7 +34,8 @@ function facts(pairs) {
   return list;
 }
 
-/** A button that selects an operation. @param {number} index Of the run @param {string} [kind] */
+/** Return a list item with a button that selects an operation.
+ * @param {number} index The operation's index in the history @param {string} [kind] */
 function link(index, kind) {
   const row = rowOf(index);
   const text = row < 0 ? `#${index}` : `process ${ops.process[row]}: ${callOf(row)} ${answerOf(row)}`;
@@ -64,7 +66,8 @@ function operation(row) {
   ]);
 }
 
-/** Where the operation stands in the order that explains all before the break. @param {number} row */
+/** Return a section that shows the operation's place in the valid order that leads up to an anomaly's culprit.
+ * Return null if it is neither a culprit nor part of such an order. @param {number} row */
 function linearization(row) {
   const index = ops.index[row], anomaly = explainedBy(row);
   if (!anomaly) return null;
@@ -112,7 +115,8 @@ function cluster(moment) {
   ]);
 }
 
-/** Which moment of the operation the nodes are shown at. @param {number} row */
+/** Return the buttons that choose whether the nodes are shown at the operation's invocation or at its completion.
+ * @param {number} row */
 function moments(row) {
   const chosen = document.createElement("p"), ended = completedAt(row);
   chosen.className = "moments";

@@ -1,4 +1,4 @@
-// Faults: as lanes of their own, and as bands behind everything else.
+// Draw the faults: as labelled bars in lanes, and as shaded bands behind the other plots.
 
 import { anomalies, faults, faultsDuring, nameOfFault } from "./data.js";
 import { overview, picked, pickMoment } from "./chosen.js";
@@ -14,8 +14,8 @@ const LANE = 17, TOP = 4, AXIS = 18, LANES_MAX = 6;
 
 /** @typedef {{fault: Fault, lane: number, left: number, right: number, text: string}} Named */
 
-/** Gives each visible fault a lane in which its bar and its name have room. Where names would need too many lanes,
- * all get shorter ones. @param {CanvasRenderingContext2D} context @param {View} view @param {number} width */
+/** Assign each visible fault a lane with room for its bar and its label. If that takes too many lanes, shorten
+ * all labels and try again. @param {CanvasRenderingContext2D} context @param {View} view @param {number} width */
 export function named(context, view, width) {
   context.font = `11px ${colour("sans")}`;
   const visible = faults.filter((fault) => fault.ended >= view.from && fault.began <= view.to)
@@ -30,7 +30,7 @@ export function named(context, view, width) {
     found = visible.map((fault) => {
       const text = textOf(fault), needed = text ? context.measureText(text).width + 10 : 2;
       const right = Math.min(Math.max(view.xOf(fault.ended, width), GUTTER), width - RIGHT);
-      // At the right edge, a name stands left of its fault.
+      // A label that would cross the right edge goes to the left of its fault.
       const began = Math.max(view.xOf(fault.began, width), GUTTER);
       const left = began + needed <= width - RIGHT ? began : Math.max(began - needed, GUTTER);
       const known = free.findIndex((from) => from <= left), lane = known < 0 ? free.length : known;
@@ -59,7 +59,7 @@ export function drawFaults(context, view, width, top, found) {
   }
 }
 
-/** Shades the visible faults between `top` and `bottom`.
+/** Shade the visible faults between `top` and `bottom`.
  * @param {CanvasRenderingContext2D} context @param {View} view @param {number} width @param {number} top
  * @param {number} bottom */
 export function shadeFaults(context, view, width, top, bottom) {
@@ -73,7 +73,8 @@ export function shadeFaults(context, view, width, top, bottom) {
   });
 }
 
-/** Which faults held at a moment; without any, the last one before it and the next one. @param {number} moment */
+/** Describe the faults that were active at `moment`. If none was, describe the previous and the next fault.
+ * @param {number} moment */
 export function faultsAround(moment) {
   const named = (/** @type {Fault} */ fault) => `fault ${nameOfFault(fault).replace(" ", " (")})`;
   const during = faultsDuring(moment, moment);
@@ -87,7 +88,7 @@ export function faultsAround(moment) {
     ...(after ? [`${named(after)} began ${duration(after.began - moment)} later`] : [])].join("; ");
 }
 
-/** A line at the selected moment, and a red one where an anomaly showed.
+/** Draw a vertical line at the selected moment, and a red one at the time of the anomaly.
  * @param {CanvasRenderingContext2D} context @param {View} view @param {number} width @param {number} top
  * @param {number} bottom @param {number} anomaly */
 export function markMoment(context, view, width, top, bottom, anomaly = picked.anomaly) {
@@ -108,7 +109,8 @@ export function start() {
   whenSeen(plot, () => {
     const width = plot.clientWidth, laid = named(begin(width, TOP + height + AXIS), view, width);
     found = laid.found;
-    height = Math.max(height, laid.height);  // It does not shrink, or the page would jump while it is moved.
+    // The plot never shrinks; otherwise the page would jump while the reader pans or zooms.
+    height = Math.max(height, laid.height);
     const bottom = TOP + height, context = begin(width, bottom + AXIS);
     view.drawTicks(context, width, TOP, bottom);
     context.textBaseline = "middle";

@@ -1,4 +1,4 @@
-// Which operations are shown: by process, key, function and outcome, and by words in them.
+// Filter the operations by process, key, function and outcome, and by search words.
 
 import { OUTCOMES, ops } from "./data.js";
 import { keep } from "./chosen.js";
@@ -21,7 +21,9 @@ const told = /** @type {HTMLElement} */ (document.getElementById("filtered"));
 /** @type {string[] | null} */
 let lower = null;
 
-/** A test of every word: "read k3", "p12", "info", "#417". @param {string[]} words @returns {(row: number) => boolean} */
+/** Return a test of whether an operation matches all search words. A word matches part of the call, answer or
+ * outcome ("k3", "unknown"), or names the process ("p12") or the operation ("#417").
+ * @param {string[]} words @returns {(row: number) => boolean} */
 function containing(words) {
   if (!words.length) return () => true;
   lower ??= ops.texts.map((text) => text.toLowerCase());

@@ -1,4 +1,4 @@
-// Starts every plot, and connects the toolbar, the anomalies and the keys.
+// The report's entry point: starts every plot, and connects the buttons and the keyboard shortcuts.
 
 import * as charts from "./charts.js";
 import * as cluster from "./cluster.js";
@@ -16,10 +16,10 @@ import { always, invalidate, repaint } from "./paint.js";
 
 const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-/** The first anomaly of which the moment is known, -1 without one. */
+/** The index of the first anomaly whose time is known, or -1 if there is none. */
 const first = anomalies.findIndex((anomaly) => anomaly.at >= 0);
 
-/** The moment of an anomaly, and what is around it. @param {number} number */
+/** Select an anomaly and zoom the plots to the time around it. @param {number} number */
 function goTo(number) {
   const { at, from, to, culprit, evidence } = anomalies[number];
   picked.anomaly = number;
@@ -76,7 +76,7 @@ function connectKeys() {
       f: filters.clear,
     };
     if (first >= 0) keys.g = () => { goTo(first); scrollToPlots(); };
-    // Arrows scroll the page, unless a plot is chosen.
+    // Arrow keys are left to scroll the page; a plot that has the focus handles them itself.
     if (event.key in keys) keys[event.key]();
     else if (event.key.startsWith("Arrow") || !moved(event, overview)) return;
     event.preventDefault();
@@ -100,14 +100,14 @@ function startPlots() {
   connectKeys();
   const meanwhile = document.getElementById("meanwhile");
   if (meanwhile && first === 0 && faults.length) meanwhile.textContent = `At ${seconds(anomalies[0].at, 1e6)}, ${bands.faultsAround(anomalies[0].at)}.`;
-  // Beside the plots there is room for what broke first; below them it would hide something.
+  // Select the first anomaly only in a wide window: in a narrow one, its details would cover part of the plots.
   if (first >= 0 && matchMedia("(min-width: 1200px)").matches) {
     goTo(first);
   } else {
     const at = first >= 0 ? anomalies[first].at : faults.length ? faults[0].began : BEGIN;
     closeUp.show(at - 80e6, at + 40e6);
   }
-  // A cluster that does not recover is waited for much longer than the run took.
+  // If the cluster did not recover, most of the run may be idle waiting. Then show only the busy part at first.
   const busy = Math.max(ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN, first < 0 ? 0 : anomalies[first].to) - BEGIN;
   if (busy < (END - BEGIN) * 0.6) overview.show(BEGIN, BEGIN + busy * 1.1); else overview.showAll();
   new ResizeObserver(() => invalidate()).observe(byId("panels"));
@@ -123,5 +123,5 @@ function startPlots() {
 
 connectCopying();
 if (document.getElementById("over-time")) startPlots();
-/** For tests, and for who wants to look behind the page. */
+/** Exposed for tests and for the browser's console. */
 Object.assign(globalThis, { hearsay: { ops, overview, closeUp, picked, pickOp, pickMoment, goTo } });

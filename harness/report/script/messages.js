@@ -1,4 +1,4 @@
-// The space-time diagram (Lamport 1978): who told whom what around the selected moment.
+// The space-time diagram (Lamport 1978): the messages between clients and nodes around one moment.
 
 import { SHADES, anomalies, answerOf, callOf, completedAt, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
@@ -12,16 +12,16 @@ import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
 /** @typedef {import("./tooltip.js").Line} Line */
 
 const BAR = 17, TOP = 4, AXIS = 22, ARROWS_MAX = 3000, LABEL_MAX = 40, BARS_MAX = 8;
-/** How many messages are named around an anomaly, and how long such a name is. */
+/** Limits for the diagram of the first anomaly: the number of messages, and the characters in a message's label. */
 const TOLD_MAX = 8, TOLD_LENGTH = 46;
-/** A time in which single messages can no longer be told apart. */
+/** In an interval longer than this (ns), single messages can no longer be told apart. */
 const LONG = 10e9;
-/** How far nodes are apart, without and with names of messages between them. */
+/** The distance between nodes in pixels: ROW without labels on the messages, TOLD_ROW with them. */
 const ROW = 66, TOLD_ROW = 80;
-/** How many there are of each kind. */
+/** The number of messages of each kind. */
 const counts = messages.kinds.map(() => 0);
 for (const kind of messages.kind) counts[kind]++;
-// Gossip hides all else, so it is shown at first only where there is nothing else.
+// Gossip would bury the other messages, so it starts switched off unless it is the only kind.
 const isAlone = counts.every((number, kind) => !number || messages.kinds[kind] === "gossip");
 const shownKinds = messages.kinds.map((kind) => kind !== "gossip" || isAlone);
 const rows = new Map([...nodes.map((node) => node.name)].map((name, row) => [names.indexOf(name), row]));
@@ -29,26 +29,28 @@ const clients = names.indexOf("clients");
 let longest = 0;
 for (const took of messages.took) longest = Math.max(longest, took);
 
-/** Which of some operations can be seen, as rows. @param {View} view @param {number[]} wanted @param {number} most */
+/** Return the first `most` of the operations `wanted` that overlap the view, as sorted rows.
+ * @param {View} view @param {number[]} wanted @param {number} most */
 const seenOf = (view, wanted, most) => [...new Set(wanted)].filter((row) => {
   if (row < 0) return false;
   const ended = completedAt(row) < 0 ? view.to : completedAt(row);
   return ops.invoked[row] <= view.to && ended >= view.from;
 }).slice(0, most).sort((one, other) => one - other);
 
-/** What is drawn where: below the faults and operations the clients, if they sent or got a message, and each node.
- * `anomaly` is the one whose evidence is red.
+/** The positions in a diagram. From top to bottom, it shows the faults, the operations (`rows`), one line for all
+ * clients (which may be left out), and a bar for each node. `anomaly` is the anomaly whose evidence is drawn in red.
  * @typedef {{view: View, width: number, anomaly: number, rows: number[], rowsAt: number, clientsAt: number,
  *   nodesAt: number, apart: number}} Layout */
 
-/** @param {Layout} layout @param {number} name Of a node, or clients */
+/** @param {Layout} layout @param {number} name The index in `names` of a node, or `clients` */
 function yOf({ clientsAt, nodesAt, apart }, name) {
   if (name === clients) return clientsAt;
   const row = rows.get(name);
   return row === undefined ? null : nodesAt + row * apart;
 }
 
-/** Visible arrows, as far as their kinds are shown. @param {View} view @returns {number[]} */
+/** Return at most ARROWS_MAX messages that overlap the view and whose kind is switched on.
+ * @param {View} view @returns {number[]} */
 function visible(view) {
   const found = [];
   for (let i = Math.max(0, lastBefore(messages.departed, view.from - longest)); i < messages.departed.length; i++) {
@@ -61,7 +63,7 @@ function visible(view) {
   return found;
 }
 
-/** Whether a message belongs to an operation: its client sent or got it meanwhile.
+/** Return whether message `i` belongs to an operation: it was sent to or by that process while the operation was open.
  * @param {number} i @param {number} row */
 function isOf(i, row) {
   const ended = completedAt(row), { departed, source, target } = messages;
@@ -69,11 +71,12 @@ function isOf(i, row) {
     && (ended < 0 || departed[i] < ended) && messages.texts[messages.text[i]].split(/\W/).includes(`p${ops.process[row]}`);
 }
 
-/** The first word of a message says what it is: "PullEntries", "votes". @param {number} i */
+/** Return the first word of a message, which tells its type: "PullEntries", "votes". @param {number} i */
 const wordOf = (i) => messages.texts[messages.text[i]].split(" ", 1)[0];
 
-/** The few messages that tell most about the first anomaly: those of its operations, else those that its nodes sent
- * or got when it began or showed, and rather rare ones than what is said all the time. @param {View} view @param {number[]} bars @param {number} began */
+/** Return the few messages that best explain the first anomaly: those of the operations in `bars`, if there are any.
+ * Otherwise prefer messages of a rare type, to or from the anomaly's nodes, and close to its moment or to `began`.
+ * @param {View} view @param {number[]} bars @param {number} began */
 function telling(view, bars, began) {
   const { at, nodes: concerned } = anomalies[0], { departed, took, source, target } = messages;
   const all = visible(view), own = all.filter((i) => bars.some((row) => isOf(i, row)));
@@ -90,12 +93,12 @@ function telling(view, bars, began) {
     .sort((one, other) => one.off - other.off).slice(0, TOLD_MAX).map(({ i }) => i);
 }
 
-/** Where an arrow begins and ends; one that did not arrive ends on its way.
+/** Return the end points of a message's arrow. If no arrival is known, the arrow stops about halfway.
  * @param {number} i @param {Layout} layout */
 function lineOf(i, layout) {
   const { view, width } = layout, from = yOf(layout, messages.source[i]), to = yOf(layout, messages.target[i]);
   if (from === null || to === null) return null;
-  // An arrow leads from the edge of a node's bar to that of another, so that it hides neither.
+  // An arrow begins and ends at the edges of the nodes' bars, so that it does not cover them.
   const edge = Math.sign(to - from) * BAND / 2, isClient = [messages.source[i], messages.target[i]].map((one) => one === clients);
   const y1 = isClient[0] ? from : from + edge, y2 = isClient[1] ? to : to - edge;
   const x1 = view.xOf(messages.departed[i], width), arrived = messages.departed[i] + messages.took[i];
@@ -103,7 +106,7 @@ function lineOf(i, layout) {
   return { x1, y1, x2: x1 + 14, y2: y1 + (y2 - y1) * 0.45, arrived: false };
 }
 
-/** Draws messages; those of the operations in the layout stand out.
+/** Draw the messages `found`, with thicker arrows for those that belong to the layout's operations.
  * @param {CanvasRenderingContext2D} context @param {Layout} layout @param {number[]} found */
 function drawArrows(context, layout, found) {
   for (const i of found) {
@@ -129,15 +132,16 @@ function shadeOf(i, layout) {
   return own === undefined ? colour(`message-${messages.kinds[messages.kind[i]]}`) : colour(isProof(own, layout.anomaly) ? "evidence" : "focus");
 }
 
-/** Whether an arrow leads through a text. @param {{x1: number, y1: number, x2: number, y2: number}} line
+/** Return whether an arrow passes through a label.
+ * @param {{x1: number, y1: number, x2: number, y2: number}} line
  * @param {number} left @param {number} length @param {number} y */
 function crosses({ x1, y1, x2, y2 }, left, length, y) {
   const share = (y - y1) / (y2 - y1), x = x1 + (x2 - x1) * share;
   return share >= 0 && share <= 1 && left < x && x < left + length;
 }
 
-/** Writes beside each arrow what it says, where no other text, no node's bar and not the violation is,
- * and where it hides at most one arrow.
+/** Label each arrow with the text of its message. A label may cover one arrow, but no other label, no node's bar and
+ * not the line that marks the violation. If there is no such place, the label is left out.
  * @param {CanvasRenderingContext2D} context @param {Layout} layout @param {number[]} found */
 function nameArrows(context, layout, found) {
   const { view, width } = layout, wrong = view.xOf(anomalies[0].at, width);
@@ -151,7 +155,7 @@ function nameArrows(context, layout, found) {
     const line = lineOf(i, layout), text = cut(messages.texts[messages.text[i]].replace(/ \(term \d+\)$/, ""), TOLD_LENGTH);
     if (!line) continue;
     const length = context.measureText(text).width + 6, wide = line.x2 - line.x1 || 1, high = line.y2 - line.y1;
-    // Which part of the arrow can be seen.
+    // The visible part of the arrow, as fractions of its length.
     const [first, last] = [GUTTER, width - RIGHT].map((x) => Math.min(Math.max((x - line.x1) / wide, 0), 1)).sort((one, other) => one - other);
     const free = [0.5, 0.3, 0.7, 0.15, 0.85].map((share) => first + (last - first) * share)
       .flatMap((share) => [4, -4 - length].map((off) => ({ left: line.x1 + wide * share + off, y: line.y1 + high * share })))
@@ -169,7 +173,7 @@ function nameArrows(context, layout, found) {
   }
 }
 
-/** Says when the first anomaly showed, and marks the nodes that it is about.
+/** Write the time of the first anomaly on the axis, and put a dot on each node involved.
  * @param {CanvasRenderingContext2D} context @param {Layout} layout @param {number} bottom */
 function nameMoment(context, layout, bottom) {
   const { at, nodes: concerned } = anomalies[0], x = layout.view.xOf(at, layout.width), text = seconds(at, 1e6);
@@ -225,7 +229,7 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
     const name = anomalies[anomaly]?.names[ops.index[row]] ?? `#${ops.index[row]}`;
     const said = cut(`${callOf(row)} ${answerOf(row)}`, LABEL_MAX);
     const begin = Math.max(left, GUTTER), end = Math.min(right, width - RIGHT);
-    // The longest text that fits into the bar, right of it or left of it.
+    // Use the longest text that fits inside the bar, to its right or to its left.
     for (const text of [`${name} process ${ops.process[row]}: ${said}`, `${name} ${said}`, said, name]) {
       const length = context.measureText(text).width + 8;
       const x = end - begin > length ? begin : end + length < width - RIGHT ? end : begin - length;
@@ -250,10 +254,10 @@ function toolbar(bar) {
   });
 }
 
-/** A diagram that follows its view. `choose` picks the messages to draw.
+/** Set up a space-time diagram that shows the interval of `view`. `choose` picks the messages to draw.
  * @param {HTMLElement} plot @param {View} view
  * @param {{label: string, named: boolean, bars: () => number[], choose: (bars: number[]) => number[],
- *   drawn?: (count: number) => void}} options `named`: whether messages are named; `bars`: the operations above the nodes */
+ *   drawn?: (count: number) => void}} options `named`: whether arrows get labels; `bars`: the operations to draw */
 function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, drawn }) {
   const { canvas, begin } = sharpCanvas(plot);
   /** @type {Layout} */
@@ -287,7 +291,7 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
     drawn?.(found.length);
   });
 
-  /** The arrow under the pointer. @param {number} x @param {number} y */
+  /** Return the message whose arrow is under the pointer, or -1. @param {number} x @param {number} y */
   function arrowAt(x, y) {
     let nearest = -1, best = 7;
     for (const i of found) {
@@ -322,19 +326,19 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
   });
 }
 
-/** The nodes around the first anomaly, at the top of the page: it does not move when something else is selected. */
+/** Set up the diagram of the first anomaly at the top of the page. It does not follow the selection. */
 function startMoment() {
   const plot = document.getElementById("moment");
   if (!plot) return;
   const { at, from, to, culprit, evidence } = anomalies[0], proof = evidence.map(rowOf).reverse();
   const seen = [...culprit === null ? [] : [rowOf(culprit)], ...proof].filter((one) => one >= 0);
-  // A node may have done wrong before the answer that shows it, while another operation waited.
+  // The anomaly's moment may be a node's mistake, not an answer. Then take an operation that was open at the time.
   const row = seen.find((one) => completedAt(one) === at)
     ?? seen.find((one) => ops.invoked[one] <= at && at < completedAt(one)) ?? -1;
   const since = row >= 0 ? ops.invoked[row] : evidence.length ? at : from;
-  // Nodes that never settle repeat themselves: the last second holds a round of votes or pulls.
+  // Nodes that never settle repeat the same votes or pulls, so the last second of a long interval is enough.
   const began = at - since > LONG ? at - 1e9 : since;
-  // If nodes got stuck at that moment, what they did not do afterwards is the violation.
+  // If no operation is evidence, nodes may have got stuck. That shows only afterwards, so include up to 2 s more.
   const ended = evidence.length ? at : Math.min(to, at + 2e9);
   const view = new View(overview.whole.from, overview.whole.to, overview.shortest), pad = Math.max((ended - began) * 0.3, 40e6);
   view.show(began - pad, ended + pad);

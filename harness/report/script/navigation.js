@@ -1,4 +1,4 @@
-// Wheel, drag, pinch and keys on one plot move the view of all that share it.
+// Panning and zooming by wheel, drag, pinch and keys. All plots that share a view move together.
 
 import { showTip } from "./tooltip.js";
 import { GUTTER, RIGHT, plotWidth } from "./view.js";
@@ -21,7 +21,7 @@ function moveHairs(view, x) {
 /**
  * @param {HTMLElement} plot @param {View} view
  * @param {{label: string, hover?: (event: PointerEvent) => Line[] | null, click?: (event: PointerEvent) => void,
- *   key?: (event: KeyboardEvent) => boolean}} options `key` says whether it has dealt with the event
+ *   key?: (event: KeyboardEvent) => boolean}} options `key` returns whether it handled the event
  */
 export function navigable(plot, view, { label, hover, click, key }) {
   const hair = document.createElement("div");
@@ -35,7 +35,7 @@ export function navigable(plot, view, { label, hover, click, key }) {
   const xIn = (/** @type {MouseEvent} */ event) => event.clientX - plot.getBoundingClientRect().left;
 
   plot.addEventListener("wheel", (event) => {
-    // A page is scrolled over its plots all the time: only a chosen plot, or Ctrl, zooms.
+    // The wheel must still scroll the page, so it zooms only if the plot has the focus, or with Ctrl or Cmd.
     const sideways = Math.abs(event.deltaX) > Math.abs(event.deltaY);
     if (!sideways && !event.ctrlKey && !event.metaKey && document.activeElement !== plot) return;
     event.preventDefault();
@@ -110,7 +110,7 @@ export function navigable(plot, view, { label, hover, click, key }) {
   });
 }
 
-/** Moves a view by a key, also by those of Perfetto and of Chrome's traces (WASD). Returns whether it is one.
+/** Pan or zoom a view for a key press, and return whether the key was handled. WASD works as in Perfetto.
  * @param {KeyboardEvent} event @param {View} view */
 export function moved(event, view) {
   switch (event.key) {

@@ -1,9 +1,9 @@
-// Colours from the style sheet, sharp canvases, and when they are painted: once a frame, if seen.
+// Helpers for colours and canvases, and the scheduler that repaints each visible plot at most once per frame.
 
 /** @type {CSSStyleDeclaration | null} */
 let styles = null;
 
-/** A colour (or font) of report.css. @param {string} name */
+/** Return the colour (or font) in the variable `--name` of report.css. @param {string} name */
 export function colour(name) {
   styles ??= getComputedStyle(document.documentElement);
   return styles.getPropertyValue(`--${name}`).trim();
@@ -37,13 +37,14 @@ const observer = new IntersectionObserver((entries) => {
   schedule();
 }, { rootMargin: "200px" });
 
-/** `paint` is called in a frame when something has changed and `element` is on the screen, or nearly.
+/** Register `paint` to be called in the frame after each change, or later, once `element` is on or near the screen.
  * @param {HTMLElement} element @param {() => void} paint */
 export function whenSeen(element, paint) {
   painters.push({ element, paint, dirty: true, seen: true });
   observer.observe(element);
 }
-/** `paint` is called in every frame in which something has changed. @param {() => void} paint */
+/** Register `paint` to be called in the frame after each change, wherever the page is scrolled to.
+ * @param {() => void} paint */
 export const always = (paint) => { painters.push({ element: document.body, paint, dirty: true, seen: true }); };
 
 function schedule() {
@@ -66,21 +67,23 @@ export function invalidate() {
   for (const painter of painters) painter.dirty = true;
   schedule();
 }
-/** After a change of colours. @param {boolean} now Do not wait for a frame: the page is being printed. */
+/** Forget the cached colours and repaint everything.
+ * @param {boolean} now Do not wait for a frame: the page is being printed. */
 export function repaint(now = false) {
   styles = null;
   tints.clear();
   if (now) paintWhatIsDue(true); else invalidate();
 }
 
-/** A canvas with as many pixels as the screen has. @param {HTMLElement} parent */
+/** Add a canvas to `parent` that draws at the screen's full pixel density. @param {HTMLElement} parent */
 export function sharpCanvas(parent) {
   const canvas = document.createElement("canvas");
   parent.append(canvas);
   const context = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
   return {
     canvas,
-    /** Cleared and ready, in CSS pixels. @param {number} width @param {number} height */
+    /** Resize and clear the canvas, and return a context that draws in CSS pixels.
+     * @param {number} width @param {number} height */
     begin(width, height) {
       const ratio = window.devicePixelRatio || 1;
       const [w, h] = [Math.round(width * ratio), Math.round(height * ratio)];
@@ -97,7 +100,7 @@ export function sharpCanvas(parent) {
   };
 }
 
-/** Paints within a box only.
+/** Call `paint` with drawing clipped to a rectangle.
  * @param {CanvasRenderingContext2D} context @param {number} left @param {number} top @param {number} width
  * @param {number} height @param {() => void} paint */
 export function clipped(context, left, top, width, height, paint) {
@@ -109,7 +112,7 @@ export function clipped(context, left, top, width, height, paint) {
   context.restore();
 }
 
-/** The first of `options` that fits between `left` and `right`.
+/** Draw the first text in `options` that fits between `left` and `right`, if any does.
  * @param {CanvasRenderingContext2D} context @param {string[]} options @param {number} left @param {number} right
  * @param {number} y */
 export function fitted(context, options, left, right, y) {

@@ -1,4 +1,4 @@
-// The whole run in a strip, with the interval that the plots show as a window that can be moved and resized.
+// A strip of the whole run. A window on it marks the interval that the plots show, and can be moved and resized.
 
 import { BEGIN, anomalies, faults, series } from "./data.js";
 import { overview, picked } from "./chosen.js";
@@ -8,7 +8,7 @@ import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
 const HEIGHT = 34, FAULTS = 5, EDGE = 7, BELOW = 8;
 const whole = new View(overview.whole.from, overview.whole.to, 1);
 
-/** How many calls were answered over time. @param {CanvasRenderingContext2D} context @param {number} width */
+/** Draw the rate of ok operations over time. @param {CanvasRenderingContext2D} context @param {number} width */
 function drawRate(context, width) {
   const [rates] = series.all.rates, top = calm(rates), room = HEIGHT - FAULTS - 4;
   context.fillStyle = tinted("ok", 0.55);
@@ -19,7 +19,7 @@ function drawRate(context, width) {
   });
 }
 
-/** The highest of `values`, unless a few stand out so far that they would flatten all others.
+/** Return the top of a scale for `values`: their maximum, or less if a few outliers would flatten all the others.
  * @param {number[]} values */
 export function calm(values) {
   const sorted = [...values].sort((a, b) => a - b), most = sorted[sorted.length - 1] ?? 1;
@@ -65,7 +65,7 @@ export function start() {
     context.textBaseline = "middle";
     context.fillText("whole run", GUTTER - 8, HEIGHT / 2, GUTTER - 8);
     if (overview.span >= whole.span * 0.999) return;
-    // These lines say that the plots below show the window, and not the whole run.
+    // Join the window's edges to those of the plots below, to make clear that the plots show only the window.
     context.strokeStyle = colour("focus");
     context.beginPath();
     for (const [at, edge] of [[overview.from, GUTTER], [overview.to, width - RIGHT]]) {
@@ -74,7 +74,8 @@ export function start() {
     }
     context.stroke();
   });
-  /** Where the window was held: at an edge, in its middle, or nowhere, which draws a new one.
+  /** The drag in progress. If it moves the window, `at` is where it began, and `from` and `to` are the window's edges
+   * at that time. If it resizes the window or draws a new one, `at` is the edge that stays, and `from` and `to` are 0.
    * @type {{at: number, from: number, to: number} | null} */
   let held = null;
   plot.addEventListener("pointerdown", (event) => {

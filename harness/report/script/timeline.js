@@ -1,7 +1,7 @@
-// The operations by client, on a canvas: only what is visible is drawn, and no pixel twice.
+// The timeline of operations, one lane per client. For speed, it draws only visible bars and merges narrow ones.
 //
-// Operations are sorted by invocation. To find those that reach into the visible interval, `reach[i]` is
-// the latest end among operations 0..i; it only grows, so a binary search finds where to begin.
+// Operations are sorted by invocation, and `reach[i]` is the latest end among operations 0..i. Since `reach` never
+// decreases, a binary search finds the first operation that may overlap the visible interval.
 
 import { END, OUTCOMES, SHADES, anomalies, answerOf, callOf, completedAt, explainedBy, faultsDuring, nameOfFault, ops, rowOf } from "./data.js";
 import { isKept, isProof, keptMask, overview, pickOp, picked } from "./chosen.js";
@@ -17,14 +17,15 @@ const AXIS = 22, TOP = 6, LABELS_MAX = 120, NAME_MAX = 36, APART_MIN = 12, { cou
 const lanes = ops.clients.length;
 const rowHeight = Math.max(9, Math.min(24, Math.floor(520 / lanes)));
 const bar = Math.max(4, rowHeight - 5), pad = (rowHeight - bar) / 2;
-/** How much of the rows is visible at once, and what is scrolled away above. */
+/** The most pixels of lanes shown at once, on screen and in print. `shift` is how far the lanes are scrolled. */
 const HEIGHT_MAX = 620, PRINTED_MAX = 4000;
 let bottom = TOP + Math.min(lanes * rowHeight, HEIGHT_MAX), shift = 0;
 /** @param {number} lane */
 const topOf = (lane) => TOP + lane * rowHeight - shift;
 const ends = new Float64Array(count), reach = new Float64Array(count), isEvidence = new Uint8Array(count);
 
-/** An operation without an answer is drawn until its client goes on as another process, or to the end. */
+/** Fill `ends`, `reach` and `isEvidence`. The bar of an unanswered operation ends at its client's next call, or at the
+ * end of the run. */
 function prepare() {
   const rowTakenAt = new Float64Array(lanes).fill(END);
   for (let i = count - 1; i >= 0; i--) {
@@ -39,7 +40,7 @@ function prepare() {
   }
 }
 
-/** The first operation that may end at `time` or later. @param {number} time */
+/** Return the row of the first operation that ends at `time` or later. @param {number} time */
 function firstReaching(time) {
   let low = 0, high = count;
   while (low < high) {
@@ -49,7 +50,7 @@ function firstReaching(time) {
   return low;
 }
 
-/** Rectangles of one colour, painted one after the other: a path of thousands is slower by far. */
+/** Rectangles of one colour. They are filled one by one, because a single path of thousands is far slower. */
 class Batch {
   constructor() { this.sides = /** @type {number[]} */ ([]); }
   /** @param {number} x @param {number} y @param {number} width @param {number} height */
@@ -64,7 +65,8 @@ class Batch {
 
 /** @typedef {[row: number, left: number, y: number, right: number]} Box */
 
-/** Bars side by side that look alike and touch are one. Returns what is to be written on and marked. */
+/** Lay out the visible bars. Return their rectangles by outcome (`batches`), the bars that need a frame (`marked`),
+ * and the bars that have room for a label (`wide`). */
 function layOut(/** @type {number} */ width) {
   const batches = [0, 1, 2].map(() => ({ in: new Batch(), out: new Batch(), edge: new Batch() }));
   const from = new Float64Array(lanes), to = new Float64Array(lanes).fill(-1), style = new Int8Array(lanes).fill(-1);
@@ -88,7 +90,7 @@ function layOut(/** @type {number} */ width) {
     const left = ops.invoked[i] * scale + origin, right = Math.max(ends[i] * scale + origin, left + 1.5);
     const kind = outcome * 2 + (mask !== null && !mask[i] ? 1 : 0);
     const isMarked = i === picked.row || isEvidence[i] === 1;
-    // A gap of half a pixel cannot be seen; bars that are wide enough for it get one.
+    // Merge a narrow bar into the previous one if they look alike and touch. Wider bars end with a half-pixel gap.
     if (style[lane] === kind && left <= to[lane] + 0.5 && right - left < 3 && !isMarked) {
       if (right > to[lane]) to[lane] = right;
     } else {
@@ -122,7 +124,7 @@ function drawBars(context, width) {
   context.textBaseline = "middle";
   context.textAlign = "left";
   const letter = context.measureText("m").width;
-  // Where there are that many, texts would hide more than they tell, and take long.
+  // Too many labels would clutter the plot and be slow to draw, so draw none in that case.
   for (const [i, left, y, right] of wide.length > LABELS_MAX ? [] : wide) {
     const begin = Math.max(left, GUTTER) + 5, room = Math.min(right, width - RIGHT) - begin - 4;
     const text = [`${callOf(i)} ${answerOf(i)}`, callOf(i)].find((option) => option.length * letter <= room);
@@ -133,12 +135,13 @@ function drawBars(context, width) {
   drawMarks(context, marked, width, letter);
 }
 
-/** Frames what is selected and the evidence. That of the selected anomaly is red and named, the rest thin and grey.
+/** Frame the selected operation and all evidence. The evidence of the selected anomaly is red and labelled; other
+ * evidence gets a thin grey frame.
  * @param {CanvasRenderingContext2D} context @param {Box[]} marked @param {number} width @param {number} letter */
 function drawMarks(context, marked, width, letter) {
   const { culprit = null, names = {} } = anomalies[picked.anomaly] ?? {};
   const isCulprit = (/** @type {number} */ row) => ops.index[row] === culprit;
-  // The answer that cannot be explained comes first: no other name takes its place.
+  // The impossible answer is labelled first, so that no other label takes its space.
   const proofs = marked.filter(([row]) => isProof(row)).sort(([one], [other]) => Number(isCulprit(other)) - Number(isCulprit(one)));
   const taken = proofs.map(([, left, y, right]) => ({ from: left - 1, to: right + 1, y }));
   for (const [row, left, y, right] of marked) {
@@ -170,8 +173,9 @@ function drawMarks(context, marked, width, letter) {
   }
 }
 
-/** Draws the order that explains the answers before the break, as a path through the operations. A mark stands
- * where each may have taken effect. @param {CanvasRenderingContext2D} context @param {number} width */
+/** Draw the linearization that leads up to the impossible answer, as a path through the operations. A tick marks
+ * the earliest time at which each operation may have taken effect.
+ * @param {CanvasRenderingContext2D} context @param {number} width */
 function drawOrder(context, width) {
   const order = picked.row < 0 ? [] : explainedBy(picked.row)?.order ?? [];
   let at = 0;
@@ -179,7 +183,7 @@ function drawOrder(context, width) {
     at = Math.max(at, ops.invoked[row]);
     return [view.xOf(at, width), topOf(ops.lane[row]) + pad];
   });
-  // From far away it would be a tangle that hides the operations.
+  // When zoomed far out, the path would be a tangle that hides the operations.
   if (points.length && points[points.length - 1][0] - points[0][0] < points.length * APART_MIN) return;
   context.fillStyle = context.strokeStyle = colour("ink");
   context.lineWidth = 1;
@@ -201,7 +205,7 @@ function drawLabels(context) {
   });
 }
 
-/** What there is to say of an operation in a few lines. @param {number} row @returns {Line[]} */
+/** Describe an operation in a few lines of text. @param {number} row @returns {Line[]} */
 export function described(row) {
   const begun = ops.invoked[row], ended = completedAt(row), during = faultsDuring(begun, ends[row]);
   const evidence = ops.evidence.has(ops.index[row]) ? " · evidence of a violation" : "";
@@ -214,14 +218,15 @@ export function described(row) {
   ];
 }
 
-/** The next operation that is shown, in the order of calls. @param {number} by 1 or -1 */
+/** Select the next or previous operation that passes the filters, in order of invocation.
+ * @param {number} by 1 or -1 */
 export function step(by) {
   let row = picked.row < 0 ? firstReaching(view.from) - by : picked.row;
   do row += by; while (row >= 0 && row < count && !isKept(row));
   if (row >= 0 && row < count) pickOp(row);
 }
 
-/** The next operation that is shown of the same client. @param {number} by */
+/** Select the same client's next or previous operation that passes the filters. @param {number} by */
 function stepInLane(by) {
   const lane = ops.lane[picked.row];
   let row = picked.row;
@@ -229,7 +234,7 @@ function stepInLane(by) {
   if (row >= 0 && row < count) pickOp(row);
 }
 
-/** The operation of the next client that is nearest in time. @param {number} by */
+/** Move the selection one lane up or down, to the operation that is nearest in time. @param {number} by */
 function changeLane(by) {
   const time = ops.invoked[picked.row];
   for (let lane = ops.lane[picked.row] + by; lane >= 0 && lane < lanes; lane += by) {
@@ -265,7 +270,7 @@ export function start() {
   const scroll = document.createElement("div");
   scroll.className = "scroll";
   plot.append(scroll);
-  // The canvas stays in sight; what stands behind it is as tall as all rows are, to be scrolled.
+  // The canvas is sticky and does not scroll. The empty element `behind` adds the height that the scroll bar needs.
   const { canvas, begin } = sharpCanvas(scroll), behind = document.createElement("div");
   behind.style.height = `${Math.max(0, lanes * rowHeight - HEIGHT_MAX)}px`;
   scroll.append(behind);
@@ -290,7 +295,7 @@ export function start() {
     drawLabels(context);
   });
 
-  /** The operation under the pointer, the nearest within two pixels. @param {PointerEvent} event */
+  /** Return the row of the nearest operation within two pixels of the pointer, or -1. @param {PointerEvent} event */
   function at(event) {
     const box = canvas.getBoundingClientRect(), width = plot.clientWidth;
     const x = event.clientX - box.left, lane = Math.floor((event.clientY - box.top - TOP + shift) / rowHeight);

@@ -1,6 +1,6 @@
-// A box beside the pointer. Text only, never markup: it comes from the history.
+// The tooltip. Its content comes from the history and is not trusted, so it is set as text, never as markup.
 
-/** @typedef {[string, string]} Line A text, and its class ("title", "dim" or "") */
+/** @typedef {[string, string]} Line A line of text and its style ("title", "dim" or "") */
 
 const tip = /** @type {HTMLElement} */ (document.getElementById("tip"));
 

@@ -1,17 +1,18 @@
-// A visible interval of time, and where its instants are on the screen.
+// A view is the interval of time that a plot shows. It converts between times and x coordinates.
 
 import { TIMED } from "./data.js";
 import { seconds } from "./format.js";
 import { colour, invalidate } from "./paint.js";
 
-/** What is kept free for labels left and right of all plots, in pixels. */
+/** The margins for labels to the left and right of every plot, in pixels. */
 export const GUTTER = innerWidth < 600 ? 62 : 84, RIGHT = 16;
 
 /** @param {number} width */
 export const plotWidth = (width) => Math.max(width - GUTTER - RIGHT, 50);
 
 export class View {
-  /** @param {number} from @param {number} to The whole @param {number} shortest The closest one can look, in ns */
+  /** @param {number} from @param {number} to The interval that the view can never leave
+   * @param {number} shortest The span at the highest zoom */
   constructor(from, to, shortest) {
     this.whole = { from, to };
     this.shortest = shortest;
@@ -30,32 +31,33 @@ export class View {
     invalidate();
   }
   showAll() { this.show(this.whole.from, this.whole.to); }
-  /** @param {number} factor @param {number} around What stays where it is */
+  /** @param {number} factor @param {number} around The time that keeps its place on the screen */
   zoom(factor, around = (this.from + this.to) / 2) {
     const span = Math.min(Math.max(this.span * factor, this.shortest), this.whole.to - this.whole.from);
     const share = (around - this.from) / this.span;
     this.show(around - share * span, around + (1 - share) * span);
   }
-  /** @param {number} share Of what is visible, to the right */
+  /** @param {number} share How far to move right, as a fraction of the visible span */
   move(share) { this.show(this.from + this.span * share, this.to + this.span * share); }
-  /** Moves no further than needed to have [from, to] in sight. @param {number} from @param {number} to */
+  /** Centre the view on [from, to], zooming out if needed, unless that interval is already visible.
+   * @param {number} from @param {number} to */
   reveal(from, to) {
     if (from >= this.from && to <= this.to) return;
     const half = Math.max(this.span, (to - from) * 1.2) / 2, middle = (from + to) / 2;
     this.show(middle - half, middle + half);
   }
 
-  /** @param {number} nanos @param {number} width Of the whole plot */
+  /** @param {number} nanos @param {number} width The plot's width, including its margins */
   xOf(nanos, width) { return GUTTER + ((nanos - this.from) / this.span) * plotWidth(width); }
   /** @param {number} x @param {number} width */
   timeAt(x, width) { return this.from + ((x - GUTTER) / plotWidth(width)) * this.span; }
 
-  /** What the pointer points at. @param {{clientX: number}} event @param {HTMLElement} plot */
+  /** Return the time under the pointer. @param {{clientX: number}} event @param {HTMLElement} plot */
   timeUnder(event, plot) {
     return this.timeAt(event.clientX - plot.getBoundingClientRect().left, plot.clientWidth);
   }
 
-  /** Round instants, and how far they are apart. @param {number} width */
+  /** Return round times for the ticks of the axis, and the step between them. @param {number} width */
   ticks(width) {
     const wanted = this.span / Math.max(2, plotWidth(width) / 95);
     const power = 10 ** Math.floor(Math.log10(wanted));
@@ -66,7 +68,7 @@ export class View {
     return { step, found };
   }
 
-  /** Lines down from `top` to `bottom`, and the instants under them, but none near `named`, which has a name already.
+  /** Draw grid lines with their times below them. Omit labels near the time `named`, which the caller labels.
    * @param {CanvasRenderingContext2D} context @param {number} width @param {number} top @param {number} bottom
    * @param {number | null} named */
   drawTicks(context, width, top, bottom, named = null) {

@@ -11,7 +11,7 @@ if (compare) {
   update();
 }
 
-// Draws a bar for each of the latest seconds, with room for `expected` ones.
+// Draw the answers per second as bars, and shade seconds with a fault. Leave room for `expected` bars.
 const drawRates = (drawing, seconds, expected) => {
   const most = Math.max(1, ...seconds.map(([answers]) => answers));
   const height = 40;
@@ -30,7 +30,7 @@ const drawRates = (drawing, seconds, expected) => {
   );
 };
 
-// A run that is going on tells its progress until it is judged.
+// While a run is in progress, the server streams its state. The page reloads when the run is over.
 const live = document.querySelector("[data-events]");
 if (live) {
   const show = (id, text) => {
@@ -47,7 +47,7 @@ if (live) {
     show("leader", now.leader);
     document.getElementById("led").hidden = !now.leader;
     for (const name of ["ok", "failed", "unknown"]) show(name, now[name].toLocaleString("en"));
-    // The last second is not over yet.
+    // The last second is not over yet, so show the rate of the one before it.
     show("rate", (now.seconds.at(-2) ?? now.seconds.at(-1))[0].toLocaleString("en"));
     drawRates(document.getElementById("rates"), now.seconds, Math.min(whole, 120));
     const list = document.getElementById("events");
