@@ -18,7 +18,7 @@ nox.options.default_venv_backend = "none"
 
 # The tests start hundreds of processes, and each starts in half the time if it finds its bytecode.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-# NumPy would start a thread for each core in each of them, for algebra that we do not use.
+# In each process, NumPy would start one thread per core for linear algebra that we do not use.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 PYTHON = sys.executable

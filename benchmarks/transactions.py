@@ -285,7 +285,7 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
-    # Loads the machine code, so that no measurement includes that.
+    # Warm up, so that no measurement includes loading the compiled kernels.
     in_json("{:type :ok}")
     judge(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:

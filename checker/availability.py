@@ -196,7 +196,7 @@ def _spans(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[_Span]:
         away = frozenset(dead).union(*taken)
         shunned = [fault.nodes for fault in held.values() if fault.kind in LEAVES_EVERYBODY]
         heard = nodes.difference(away, *shunned)
-        # Expect nothing under several "shun" faults: they may have cut links of several leaders.
+        # Several "shun" faults may have cut the links of several leaders, so expect no leader then.
         led = not shunned or (len(shunned) == 1 and 2 * len(heard) > len(nodes))
         calm = not scarred and led and kinds <= LEAVES_THE_REST | LEAVES_EVERYBODY | HANDS_OVER
         return _Span(since, until, away, calm, bool(kinds & HANDS_OVER))
@@ -341,7 +341,7 @@ def _leaderless(
         rest = peace.undisturbed(span.since, by - 1) if by <= min(span.until, peace.end) else None
         if not rest:
             continue
-        # Any leader in the second half of the period will do.
+        # It is enough that one of these nodes led at some time in the second half of the period.
         lately = by - patience.elect // 2
         if not any(
             led.node in rest and led.since <= by and led.gone >= lately for led in leaderships

@@ -24,7 +24,7 @@ class VacuityChecker:
     concurrency_min: int = 1
     name: str = "vacuity"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  costs nothing
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  This check is cheap.
         from hearsay.checker.stats import peak_concurrency  # noqa: PLC0415  It needs numpy.
 
         answered = history.answered()

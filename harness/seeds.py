@@ -13,6 +13,6 @@ def derive(seed: int, *path: str) -> random.Random:
     """
     digest = blake2b(str(seed).encode(), digest_size=32)
     for name in path:
-        # The length in front makes ("a", "bc") and ("ab", "c") different streams.
+        # The length prefix makes ("a", "bc") and ("ab", "c") different streams.
         digest.update(f"/{len(name)}:{name}".encode())
     return random.Random(int.from_bytes(digest.digest(), "big"))

@@ -39,7 +39,7 @@ SEED: Final = 0
 
 TIME_S: Final = 10.0
 
-use_kernel_cache()  # Nothing has imported numba yet, as few histories need it.
+use_kernel_cache()  # This must precede the import of numba, which is imported only on demand.
 
 
 class NotValid(AssertionError):

@@ -93,7 +93,7 @@ class Crew(Generic[Item, Result]):
                 assert isinstance(ready, Connection)
                 worker = busy[ready]
                 item, result = self._result(worker)
-                yield item, result  # Before the next item is taken: the caller may end ``items``.
+                yield item, result  # Yield before taking an item: the caller may end ``items``.
                 self._after(worker).takes_one_of(waiting)
             for worker in self._workers:
                 worker.end_if_overdue()

@@ -72,7 +72,7 @@ def with_beginning(
         Op(index=at, process=process, call=call, outcome=told, invoked=_START, completed=_START)
         for at, (call, told) in enumerate(filling)
     ]
-    # Intervals that touch are concurrent: the others must begin after the initial writes ended.
+    # Intervals that touch are concurrent, so the history's ops must begin after ``_START``.
     later = 1 if any(op.invoked == _START for op in history.ops[:1]) else 0
     rest = (
         changed(

@@ -148,7 +148,8 @@ def in_order_of_first_use(numbers: Int32s | Int64s) -> tuple[Int32s, list[int]]:
     else:  # The numbers are sparse: sorting them is cheaper than a table over their range.
         old, where = np.unique(where, return_inverse=True)
     first = np.full(old.size, where.size)
-    first[where[::-1]] = np.arange(where.size)[::-1]  # The last assignment wins: the first use.
+    # The last assignment to an entry wins, so assigning in reverse records each number's first use.
+    first[where[::-1]] = np.arange(where.size)[::-1]
     order = np.argsort(first)[: np.count_nonzero(first < where.size)]
     new = np.empty(old.size, dtype=np.int32)
     new[order] = np.arange(order.size, dtype=np.int32)

@@ -73,7 +73,7 @@ class History:
 
     ops: tuple[Op, ...] | LazyOps
     faults: tuple[FaultWindow, ...] = ()
-    last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  It is a number.
+    last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial_process: ProcessId | None = None
 
     @classmethod
@@ -138,7 +138,7 @@ class History:
         """Return when the answered operations began and ended.  Cost: O(n)."""
         if not isinstance(self.ops, tuple):
             return Intervals(*self.ops.answered())
-        import numpy as np  # noqa: PLC0415  See above.
+        import numpy as np  # noqa: PLC0415  Slow to import.
 
         answered = [op for op in self.ops if isinstance(op.outcome, Ok)]
         return Intervals(
@@ -156,7 +156,7 @@ class History:
         """Return the history as arrays, for kernels and statistics.  Cost: O(n) at each call."""
         if not isinstance(self.ops, tuple):
             return self.ops.own_columns()
-        from hearsay.histories.columns import to_columns  # noqa: PLC0415  See above.
+        from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         return to_columns(self.ops)
 

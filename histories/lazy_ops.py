@@ -198,7 +198,7 @@ class LazyOps(Sequence[Op]):
             *(columns.outcome, columns.result, self.reason),
         )
 
-    def _op(  # noqa: PLR0917  It takes a row.
+    def _op(  # noqa: PLR0917  The arguments are the fields of one row.
         self,
         row: int,
         index: int,

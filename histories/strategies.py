@@ -285,7 +285,7 @@ def _effect(span: _Span) -> st.SearchStrategy[int | None]:
     """Draw the instant at which an operation takes effect; ``None`` means never."""
     if span.lost:
         return st.none() | st.integers(span.invoked, span.invoked + 20)
-    # This shrinks toward taking effect, since a history of refusals says little.
+    # Hypothesis shrinks toward the first choice, taking effect: a history of refusals says little.
     return st.integers(span.invoked, span.completed) | st.none()
 
 

@@ -74,7 +74,7 @@ async def inject(
         ImpossibleShape: The system has too few nodes for the shape.
     """
     check_supported((fault,), system)
-    capable: Any = system  # It has what the fault needs, as was just checked.
+    capable: Any = system  # The system has the capabilities that were just checked.
     scene = Scene(system.nodes, await system.leader(), rng, await _sources(fault, system))
     outage = Outage.of((other.fault, other.nodes) for other in held)
     links: frozenset[Link] = frozenset()

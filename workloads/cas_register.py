@@ -46,7 +46,7 @@ def _call(options: CasRegisterOptions, key: Key, process: ProcessId, number: int
         case Write(key=name):
             return Write(name, value)
         case CompareAndSet(key=name, expected=seen):
-            # Half of them expect the value seen last; otherwise hardly any would succeed.
+            # Half of these calls expect the value seen last; otherwise hardly any would succeed.
             guess, wild = 1 + rest // options.values % options.values, rest // options.values**2 % 2
             return CompareAndSet(name, guess if wild else seen, value)
         case call:

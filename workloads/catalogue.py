@@ -89,7 +89,7 @@ def workload(name: str, settings: Mapping[str, Setting] | None = None) -> Worklo
         raise BadOption(foreign, f"unknown option; {name} has {', '.join(known)}")
     clients(given)
     configured = with_settings(chosen.options, given)
-    return dataclasses.replace(chosen, options=configured)  # type: ignore[type-var]  # By contract.
+    return dataclasses.replace(chosen, options=configured)  # type: ignore[type-var]  # A dataclass.
 
 
 def clients(settings: Mapping[str, Setting]) -> ClientOptions:

@@ -187,7 +187,7 @@ def _executed(
         case _, (core.Executed(values=values),):
             return _ok(call, values)
         case Txn(micro=micro), _ if results == (core.APPLIED,) * len(micro):
-            return _ok(call, ())  # Raw entries: one command for each step, none with a value.
+            return _ok(call, ())  # A raw entry has one command per step, and returns no values.
         case _:
             return Indeterminate(
                 f"malformed answer: its {len(results)} results do not fit the call"

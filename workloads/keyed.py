@@ -270,7 +270,8 @@ class KeyedWorkload(Generic[Chosen]):
         converges = self.options.converges
         enough = VacuityChecker(
             acknowledged_min=self.acknowledged_min,
-            observed_min=1 if converges else self.observed_min,  # Only the last reads may count.
+            # A test for convergence may have no observations other than its final reads.
+            observed_min=1 if converges else self.observed_min,
             concurrency_min=2,
         )
         return (*(self.eventual if converges else self.judges), enough)

@@ -55,7 +55,7 @@ class Loops:
     def next(self, context: Context) -> tuple[Step, Generator]:
         free = {process % context.concurrency: process for process in context.free}
         for at, (reader, key, value) in enumerate(self.seen):
-            # A client that was replaced meanwhile leaves its loop to its successor.
+            # If the process that read has been replaced, its successor continues the loop.
             process = free.get(reader % context.concurrency)
             if process is not None:
                 rest = (*self.seen[:at], *self.seen[at + 1 :])

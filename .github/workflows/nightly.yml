@@ -20,7 +20,7 @@ jobs:
       - run: .venv/bin/nox -s nightly -- $ARGUMENTS
         env:
           ARGUMENTS: ${{ inputs.arguments }}
-      # The page, and the runs that failed: a campaign keeps no others.
+      # Upload the campaign's report and its failed runs; this campaign keeps no valid runs.
       - if: always()
         uses: actions/upload-artifact@v4
         with:

@@ -2,12 +2,12 @@
 //
 // Usage: judge MODEL FILE
 //
-// The file has one operation per line, as words between spaces: the name of the call,
-// what it expected, what it wrote, what it found, its client, when it was invoked, when
-// it returned, and its key.  A value is an integer, an apostrophe and a text (escaped as
-// in a URL), or "-" if there is none.  An operation of unknown outcome returns "never".
-// After the word "ready" each line of standard input asks for one more check; the answer
-// is a line with its CPU seconds and "true" or "false".
+// The file has one operation per line, with fields separated by spaces: call name,
+// expected value, written value, found value, client, invocation time, return time, key.
+// A value is an integer, a URL-escaped string with a leading apostrophe, or "-" for none.
+// The return time is "never" if the outcome is unknown.
+// The program prints "ready" once the file is loaded.  Then it runs one check for each line
+// of standard input, and prints the check's CPU seconds and "true" or "false".
 package main
 
 import (

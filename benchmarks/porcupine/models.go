@@ -73,7 +73,7 @@ func text(state, in, out interface{}) (bool, interface{}) {
 	return !answer.known || answer.found.text == held, state
 }
 
-// element is one element of a set: it is there or not.
+// element models one element of a set; the state says whether it is present.
 func element(state, in, out interface{}) (bool, interface{}) {
 	there, asked, answer := state.(bool), in.(input), out.(output)
 	if asked.call == "add" {
@@ -102,7 +102,7 @@ func by(object func(input) value) func([]porcupine.Operation) [][]porcupine.Oper
 	}
 }
 
-// A queue or a stack is the text of its elements, with eight bytes each.
+// The state of a queue or stack is a string with eight bytes per element.
 const size = 8
 
 func queue(state, in, out interface{}) (bool, interface{}) {

@@ -96,7 +96,7 @@ class Porcupine:
         answer = self._answers.readline().split()
         if answer:
             return Timed(float(answer[0]), answer[1] == "true")
-        # Go exits with an error when it gets no more memory; the kernel kills it after its time.
+        # Go exits with an error code when out of memory; at the CPU limit, a signal kills it.
         return "out of memory" if self._process.wait() > 0 else f"no answer in {self._limit:g} s"
 
 
@@ -109,7 +109,7 @@ def porcupine(program: Path, model: str, history: History, limit: float) -> Iter
     with TemporaryDirectory() as directory:
         path = Path(directory) / "history"
         path.write_text("".join(_lines(history)), encoding="ascii")
-        with subprocess.Popen(  # noqa: S603  The program that ``build`` made.
+        with subprocess.Popen(  # noqa: S603  We built this program ourselves.
             [program, model, path],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

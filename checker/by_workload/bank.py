@@ -41,7 +41,7 @@ class BankChecker:
     may_owe: bool = False
     name: str = "bank"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
         tally = Tally("snapshots")
         accounts = 0

@@ -40,7 +40,7 @@ class CausalChecker:
 
     name: str = "causal"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         order = _Order()
         for op in history.ops:
             if not isinstance(op.call, Read | Write) and not isinstance(op.outcome, Failed):

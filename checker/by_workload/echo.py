@@ -19,7 +19,7 @@ class EchoChecker:
 
     name: str = "echo"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found = []
         answered = 0
         for op in history.ops:

@@ -82,7 +82,7 @@ class InsertChecker:
         others = _SERIALIZABLE.check(history, budget)
         if isinstance(others, Invalid) and not found_by_many:
             return others
-        # If no insert succeeded, a refusal may have had any reason.
+        # Count only keys with a winner: on other keys, an insert may have failed for any reason.
         losers = sum(key.losers for key in keys.values() if key.winners)
         if isinstance(others, Inconclusive) and losers and not found_by_many:
             return others

@@ -67,7 +67,7 @@ class KafkaChecker:
     atomic: bool = False
     name: str = "kafka"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}
         for op in history.ops:
             if isinstance(op.call, Txn):

@@ -202,7 +202,8 @@ class _Log:
                 )
                 found.append(self._anomaly("out-of-order", (last[1], op), text))
             if max(seen) < end:
-                # The log was read without a gap up to this later batch: what is missing is lost.
+                # The log was read without a gap up to this batch, so earlier batches that are
+                # missing from it are lost.
                 found += [self._lost(one, op) for one in missing]
                 missing = []
         rest = acknowledged[ended:]

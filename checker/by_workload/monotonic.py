@@ -34,7 +34,7 @@ class MonotonicChecker:
 
     name: str = "monotonic"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         tally = Tally("numbers seen")
         by_key, together = _seen(history, tally)
         found: list[Anomaly] = []

@@ -28,7 +28,7 @@ class LongForkChecker:
 
     name: str = "long-fork"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n log n)
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n log n) needs no budget.
         tally = Tally("snapshots")
         groups: dict[frozenset[str], list[tuple[Mapping[str, Value], Op]]] = {}
         for op, pairs in snapshots(history, tally):
@@ -99,7 +99,7 @@ class SequentialChecker:
 
     name: str = "sequential"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
         tally = Tally("snapshots")
         for op, pairs in snapshots(history, tally):
@@ -135,7 +135,7 @@ class CausalReverseChecker:
 
     name: str = "causal-reverse"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         writes = _Writes(history)
         found: list[Anomaly] = []
         tally = Tally("reads that saw writes")

@@ -72,7 +72,7 @@ class SessionChecker:
 
     name: str = "session-guarantees"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         found: list[Anomaly] = []
         tally = Tally("reads that revealed state")
         sessions = 0

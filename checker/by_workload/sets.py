@@ -48,7 +48,7 @@ class SetChecker:
 
     name: str = "set"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
         tally = Tally("elements in the last read of a set")
         recovered = 0
@@ -104,7 +104,7 @@ class SetFullChecker:
     linearizable: bool = False
     name: str = "set-full"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads)
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads) needs no budget.
         found: list[Anomaly] = []
         tally = Tally("elements read")
         stale: list[Anomaly] = []

@@ -55,7 +55,7 @@ class TotalQueueChecker:
     exactly_once: bool = False
     name: str = "total-queue"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
         tally = Tally("elements taken")
         recovered = duplicated = 0

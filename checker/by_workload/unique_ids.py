@@ -21,7 +21,7 @@ class UniqueIdsChecker:
 
     name: str = "unique-ids"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  linear time
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         given: dict[Hashable, list[Op]] = {}
         tally = Tally("identifiers")
         for op in history.ops:

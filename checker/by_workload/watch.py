@@ -83,7 +83,7 @@ class WatchChecker:
 
     name: str = "watch"
 
-    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  see Cost above
+    def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}
         for op in history.ops:
             if isinstance(op.call, Txn):

@@ -53,7 +53,8 @@ def _merge(numbers: Ints, order: Int64s, low: int, middle: int, high: int, aside
 
     ``aside`` is scratch space for those items of the first range that have to move.
     """
-    # Two binary searches narrow ``low`` and ``high`` to what overlaps; the rest is in its place.
+    # Two binary searches narrow ``low`` and ``high`` to the part where the ranges interleave. Items
+    # outside that part are already in place.
     first, last = numbers[order[middle]], numbers[order[middle - 1]]
     left, right = low, middle
     while left < right:

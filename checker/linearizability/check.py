@@ -114,8 +114,8 @@ def check(
         judged = {key: _judge_guarded(parts, known, easy, SMALL_OPS_MAX, key) for key in parts}
     judged |= _judge_near_linear(history, parts, _undecided(parts, judged), known, budget)
     hard = _undecided(parts, judged)
-    # The near-linear algorithms have imported numba, unless the model is a user's own.  Only the
-    # search in Python can keep to a tiny budget.
+    # Prefer the compiled search, as the near-linear algorithms have already imported numba.  They
+    # have not if the model is a user's own.  And only the Python search can keep to a tiny budget.
     prefers_python = known_as(known) is None or budget.states_max <= EASY_STATES_MAX
     small_ops_max = SMALL_OPS_MAX if prefers_python else TINY_OPS_MAX
     # Two rounds: a small budget for every hard key, then the full budget for the undecided ones.  A
@@ -238,7 +238,7 @@ def _judge(
 ) -> KeyVerdict:
     ops = part.history.ops
     if len(ops) <= small_ops_max:
-        ops = tuple(ops)  # The search reads them again and again.
+        ops = tuple(ops)  # Build the ops once: the search reads them many times.
         if guess_order(ops, model, budget) is not None:
             return KeyVerdict(None, SEARCH)
     found, engine = find(ops, model, budget, columns=part.columns, small_ops_max=small_ops_max)

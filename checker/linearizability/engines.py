@@ -71,7 +71,7 @@ def find(
             return found, SEARCH
         if budget.states_max <= EASY_STATES_MAX:
             return found, SEARCH
-    # Numba takes half a second to import, which small histories need not pay.
+    # Imported late: numba takes half a second to load, and small histories rarely need it.
     from hearsay.checker.linearizability.search.compiled.search import search_window  # noqa: PLC0415
 
     known = None if columns is None else columns()

@@ -116,7 +116,7 @@ class FencedMutex:
             return Inconsistent(f"the lock was {self.describe(state)}")
         if not isinstance(call, Acquire):
             return FREE, latest
-        # Nobody saw this token.  The smallest possible one rules out the fewest later tokens.
+        # If the token is unknown, assume the smallest possible: it rules out the fewest later ones.
         token = outcome.values[0] if outcome is not None and outcome.values else latest + 1
         if not isinstance(token, int) or token <= latest:
             return Inconsistent(f"token {describe_value(token)} is not larger than {latest}")

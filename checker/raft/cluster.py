@@ -410,7 +410,8 @@ class Cluster:
             return
         while (earlier := self._before(decision)) and len(held := holders_of(earlier)) < needed:
             decision, holders = earlier, held
-        # Others may have had the entry, but not reported it in the leader's term (PROTOCOL D4).
+        # Other members may have stored the entry, but not reported it in the leader's term
+        # (PROTOCOL D4).
         position = (0, decision.prefix.index, decision.prefix.term)
         others = [member for member in members if member not in (leader, *holders)]
         had_it = any(self.was_durable(member, *position) for member in others)

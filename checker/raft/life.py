@@ -144,7 +144,7 @@ class _Life:
         self.logs: list[Point[tuple[int, int]]] = []
         self.sources: list[Point[str]] = []
         self._node = node
-        self._led: tuple[int, int] | None = None  # term, from
+        self._led: tuple[int, int] | None = None  # (term, start time)
         self._stopped = True
 
     def take(self, event: NodeEvent) -> None:
@@ -177,11 +177,11 @@ class _Life:
                 self.ends.append(End(node=self._node, at=at, reason=event.reason))
                 self._stopped = True
             case _:
-                pass  # Reports do not draw what was applied and answered.
+                pass  # Reports do not draw other events, such as applied entries and answers.
         self.at = at
 
     def _booted(self, event: Booted) -> None:
-        # When the node died is unknown; its last event is the best estimate.
+        # The time of the node's death is unknown; its last event is the best estimate.
         self.end_leadership(self.at)
         if not self._stopped:
             self.ends.append(End(node=self._node, at=self.at, reason=""))

@@ -58,7 +58,7 @@ class Prefix:
         self.index = parent.index + 1
         self.chain = link(parent.chain, term, digest)
         self.parent = parent
-        # Skew-binary jump pointers (Myers 1983): one per entry, any ancestor in O(log n).
+        # Skew-binary jump pointers (Myers 1983): one per entry finds any ancestor in O(log n).
         near, far = parent.jump, parent.jump.jump
         self.jump = far if parent.index - near.index == near.index - far.index else parent
 

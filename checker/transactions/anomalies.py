@@ -223,7 +223,7 @@ def vanishing(
     fractured = {(f.steps[-2], f.steps[-1].key): f for f in known if f.kind == "fractured-read"}
 
     for row in cyclic:
-        observed: dict[int, int] = {}  # The key that showed each writer seen so far.
+        observed: dict[int, int] = {}  # Maps each writer seen so far to the key that showed it.
         for m in words.micro_of(row):
             if columns.f[m] != READ:
                 continue

@@ -242,7 +242,7 @@ def _judged(
         vanished = vanishing(inferred, words, rows, tuple(findings), lists=kind.lists)
         findings += islice(vanished, EXAMPLES_MAX)
     broken = ruled_out_by(finding.kind for finding in findings)
-    # A read of a register that is wrong by itself says nothing about the order of transactions.
+    # For registers only cycles count: a read that is wrong by itself says nothing about the order.
     without = broken if kind.lists else ruled_out_by(cycle.name for cycle in cycles.found)
     orders = Orders(inferred, graph, budget, lists=kind.lists, broken=without)
     answers = {model: orders.answer(model) for model in models if model not in broken}

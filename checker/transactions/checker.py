@@ -72,7 +72,7 @@ class TransactionChecker:
     name: str = "transactions"
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        from hearsay.checker.transactions.check import check  # noqa: PLC0415  See above.
+        from hearsay.checker.transactions.check import check  # noqa: PLC0415  Slow to import.
 
         return check(
             history,
@@ -84,8 +84,8 @@ class TransactionChecker:
 
     def judgement(self, history: History, budget: Budget) -> Judgement:
         """Return the full analysis: dependencies, anomalies, and the models that they rule out."""
-        from hearsay.checker.transactions.check import judge  # noqa: PLC0415  See above.
-        from hearsay.histories.txn_columns import to_txn_columns  # noqa: PLC0415  See above.
+        from hearsay.checker.transactions.check import judge  # noqa: PLC0415  Slow to import.
+        from hearsay.histories.txn_columns import to_txn_columns  # noqa: PLC0415  Slow to import.
 
         columns = to_txn_columns(history.ops, lists=WORKLOADS[self.workload].lists)
         return judge(

@@ -26,7 +26,7 @@ from typing import Any, Final
 
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
 
-Array = Any  # An array; numba has no types for them that mypy knows.
+Array = Any  # Numba has no array types that mypy understands.
 
 GARBAGE: Final = 1
 ABORTED: Final = 2

@@ -73,12 +73,13 @@ def take_picture() -> None:
         page_file.write_text(example_report(), encoding="utf-8")
         browser = playwright.chromium.launch(
             executable_path=shutil.which("chromium") or shutil.which("google-chrome"),
-            args=["--no-sandbox"] if os.geteuid() == 0 else [],  # Root gets no sandbox.
+            # Chromium refuses to run as root unless its sandbox is off.
+            args=["--no-sandbox"] if os.geteuid() == 0 else [],
         )
         page = browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, color_scheme="light")
         page.goto(page_file.as_uri())
         page.wait_for_function("() => typeof hearsay === 'object'")
-        page.wait_for_timeout(500)  # It paints frame by frame.
+        page.wait_for_timeout(500)  # Let the report finish painting its plots.
         page.screenshot(path=PICTURE)
         browser.close()
 

@@ -141,7 +141,7 @@ def finding_of(failure: Ran) -> str:
     """Return the label by which a failure is grouped before it is shrunk."""
     if failure.found:
         return failure.found[0]
-    # "Inconclusive: time limit: 60 s": the numbers at the end differ from run to run.
+    # Drop the end of "Inconclusive: time limit: 60 s", since its numbers differ from run to run.
     cause = failure.sentence.split(": ")[:2]
     return f"{failure.verdict}: {cause[-1]}"
 

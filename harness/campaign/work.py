@@ -119,7 +119,7 @@ def perform(place: WorkerSettings, item: Item) -> Record:
                 assert_never(item)
     except (HarnessError, HistoryError, OSError) as error:
         return failed(item, f"{error}", _seconds(clock))
-    except Exception as error:  # noqa: BLE001  Proves nothing about the run; others go on.
+    except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
         return _broken(item, error, _seconds(clock))
 
 

@@ -72,7 +72,7 @@ def main() -> None:
     Every command ends here. Exit codes 0 and 1 mean "valid" and "invalid", so a crash or an
     interruption must exit with another code.
     """
-    # Our faults break connections all the time: what gRPC logs about that is noise.
+    # Our faults break connections all the time, so gRPC's messages about them are noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     use_kernel_cache()
     collect_seldom()
@@ -82,7 +82,7 @@ def main() -> None:
         said = app(standalone_mode=False)
     except KeyboardInterrupt:
         _end(INTERRUPTED)
-    except BaseException as error:  # noqa: BLE001  Uncaught, it would exit with 1, a verdict.
+    except BaseException as error:  # noqa: BLE001  Python's exit code 1 would mean "invalid".
         if (show := getattr(error, "show", None)) is not None:  # Raised by Typer for wrong usage.
             show()
             _end(USAGE)

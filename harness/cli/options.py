@@ -199,7 +199,7 @@ def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
 
 
 def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
-    # Typer does not learn the default, so that a typed value can be told from it.
+    # Typer gets ``None`` as the default, so that we can tell whether the user gave the option.
     described = option.help
     if live and option.default:
         described += f"  [default: {option.typed(option.default)}]"

@@ -38,7 +38,7 @@ def waiting(path: Path) -> Iterator[Waiting]:
         yield bar
     finally:
         timer.cancel()
-        timer.join()  # Wait in case it is just starting the bar.
+        timer.join()  # The timer's thread may be starting the bar right now.
         if bar.progress.live.is_started:
             bar.progress.stop()
 

@@ -238,6 +238,6 @@ def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
     if len(line) <= width_max:
         return line
     end = min(55, width_max // 2)
-    # A part of a number would look like another number.
+    # Do not cut inside a number: the remaining digits would look like a different number.
     first = line[: width_max - end - len(" ... ")].rstrip(digits)
     return f"{first.rstrip()} ... {line[-end:].lstrip(digits).lstrip(', ')}"

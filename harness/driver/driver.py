@@ -351,7 +351,7 @@ class Driver:
             case Phase.MAIN:
                 self._run_main(over)
             case Phase.DRAINING:
-                # After an interrupt faults are healed first, since calls may take a while.
+                # A run that is cut short heals at once, without waiting for calls in flight.
                 if not self._in_flight or self._problem is not None:
                     self._enter(Phase.HEALING, Nanos(self._now + self._options.recovery_max))
                     self._effects.append(HealCluster())
@@ -585,7 +585,7 @@ class Driver:
 
     def _journal(self, event: Event) -> None:
         if self._phase is Phase.FINISHED:
-            return  # Law 7: nodes that are shut down at the end may still be reported as dead.
+            return  # Nodes may be reported dead at shutdown, but ``Finished`` is last (law 7).
         self._effects.append(WriteEvent(event))
 
     def _note(self, text: str) -> None:

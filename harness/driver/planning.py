@@ -166,7 +166,7 @@ def driver_of(
 
 
 def _drawn(config: RunOptions, workload: Workload) -> Generator:
-    # Our own cluster executes transactions one after another, so they cannot conflict there.
+    # Transactions conflict only in users' systems: our own cluster executes them one at a time.
     can_conflict = config.system is not None and any(
         isinstance(checker, TransactionChecker) for checker in workload.checkers()
     )

@@ -72,7 +72,7 @@ def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
     if status.role == "follower":
         said = f"it {belief(status)} in term {status.term} and does not campaign"
     elif willing and len(willing) + 1 >= needed:
-        # The refusals do not explain why it has not won, so they must not take the blame.
+        # Enough voters are willing, so do not blame the ones that refuse.
         said += f", and its own vote plus {', '.join(willing)} would elect it"
         awaited = willing
     for why, alike in refusing.items():

@@ -73,7 +73,7 @@ SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
 
 
 OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
-    # Reads of a single key see what was just written.
+    # All clients use one key, so that reads hit the key that was just written.
     Need.READS: {"keys-active": 1, "reads-percent": 60, "concurrency-per-key-max": 20},
     Need.REFUSALS: {"refused-percent": 10},
     Need.RETRIES: {"retries": "exactly-once"},
@@ -210,7 +210,7 @@ def _straggling(rng: random.Random, draft: Draft) -> Draft:
     )
     return replace(
         draft,
-        # A node that gives up before messages arrive would never catch up.
+        # Requests must outlast the delays, or a node that lags would never catch up.
         node=draft.node | {"request_timeout_ns": 5 * unit, "entries_max": 256},
         network=replace(draft.network, weather=weather),
         at_once=rng.choice((1, 2, 3)),
@@ -293,7 +293,7 @@ def coarse(draft: Draft) -> Draft:
     keeps answering reads long after its lease should have ended.
     """
     allowed = 900_000
-    # Two clocks that drift by this in opposite directions are just within the limit.
+    # Two clocks that drift at this rate in opposite directions are just within the limit.
     drift = allowed * PPM // (2 * PPM + allowed)
     return replace(
         draft,

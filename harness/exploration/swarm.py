@@ -115,7 +115,7 @@ def draw_plan(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> P
     )
     if is_coarse:
         draft = coarse(draft)
-    # The given options must not change what is drawn here, either.
+    # The user's options are applied after this, so that they do not change what is drawn.
     if needs:
         draft = suspected(derive(seed, "suspicion"), needs, draft)
     draft = _fitting(draft)

@@ -244,7 +244,7 @@ class Diagnosis:
         said = f"{_named(culprit, acts)} was answered by {node}"
         if asked is not None and asked.node == node and (state := self._state_of(asked)):
             said += f", {state.role}" if state.role else ""
-            # An answer that has an entry of its own went through the log.
+            # An operation with its own entry went through the log, so lag cannot explain it.
             if own is None and before is not None and state.applied < before.index:
                 missed = f"{acts.attempt(before.op)} (entry {before.index})"
                 said += f", which had not applied {missed} when asked"
@@ -381,7 +381,7 @@ class Diagnosis:
             return ""
         nodes = {name for cut in cuts for name in cut} | {op.node for op in self._history.ops}
         for other, count in writes.most_common():
-            # A third node that reaches both could have passed the writes on.
+            # It is no split brain if a third node reaches both and could have relayed the writes.
             bridges = nodes - {name for end, name in cuts if end in (node, other)} - {""}
             if {(node, other), (other, node)} <= cuts and not bridges:
                 return (

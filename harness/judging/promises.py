@@ -55,8 +55,8 @@ def promises_of(world: WorldOptions | None) -> Promises:
     node = _node_config(world)
     backlog_max = None
     if "uncommitted_bytes_max" in world.node:
-        # Three entries may exceed the limit in bytes: the one that a leader begins with, one that
-        # is always accepted, and one for a change of the membership.
+        # Three entries may exceed the byte limit: a leader's first entry, one that is always
+        # accepted, and one that changes the membership.
         backlog_max = node.uncommitted_bytes_max // ENTRY_BYTES_MIN + 3
     return Promises(patience=_patience(world, node), backlog_max=backlog_max)
 
@@ -74,7 +74,7 @@ def _patience(world: WorldOptions, node: NodeConfig) -> Patience | None:
     network, disk = world.network, world.disk
     if world.rare or disk.hiccup or not network.weather.is_fair or network.priorities:
         return None  # Chance alone may delay nodes without any bound.
-    # The longest time that a message takes to another node and onto its disk.
+    # A step is the longest time to deliver a message and sync it to the receiver's disk.
     step = int(network.latency_max_ns * (1 + network.jitter)) + disk.sync_max_ns
     timeout = node.election_timeout_max_ns
     if timeout < 10 * step:
@@ -82,7 +82,7 @@ def _patience(world: WorldOptions, node: NodeConfig) -> Patience | None:
     rounds = _rounds(world, node)
     if rounds is None:
         return None
-    # Before it can commit, a node may have to fetch ``BACKLOG`` entries: two steps a batch.
+    # Before it can commit, a node may have to fetch ``BACKLOG`` entries: two steps per batch.
     return Patience(
         elect=rounds * timeout,
         abdicate=2 * timeout + node.heartbeat_interval_ns,

@@ -147,7 +147,7 @@ def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
         raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")
     journaled = "" if opened is None else opened.workload
     name = asked.workload or asked.model or journaled or DEFAULT_MODEL
-    # Some names mean a model as well as a workload.
+    # Some names belong to both a model and a workload.
     may_be_model = asked.workload is None and (asked.model is not None or not journaled)
     if may_be_model and name in MODELS and not asked.of_transactions:
         question = replace(_by_model(name, asked), is_default=asked.model is None)

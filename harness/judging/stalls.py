@@ -65,7 +65,7 @@ def leaderless(
     said += ", but never got beyond asking for pre-votes"
     if 2 * len(stood) > voters:
         return Found(f"{said}, although they are a majority", tuple(sorted(stood)), began, MAJORITY)
-    # A node that has lost its disk must not stand.
+    # A node that has lost its disk must not stand for election.
     wiped = {n for n in nodes for boot in run.events(n, Booted, 0, until)[-1:] if boot.recovering}
     if idle := tuple(node for node in nodes if node not in stood and node not in wiped):
         return Found(f"only {said}", idle, since, STAND)
@@ -125,7 +125,7 @@ def _failed_pulls(run: Traced, node: str, since: int, until: int) -> Found:
     index, term = run.last_entry(node, until)
     entry = f"entry {index} of term {term}"
     failed = run.events(node, PullFailed, since, until)
-    if len(failed) < 2:  # A single failure may be older than the entries at the source.
+    if len(failed) < 2:  # A single failed pull may date from before the source got the entries.
         return NOTHING
     if refusals := [each for each in failed if each.answered]:
         source, at = refusals[0].source, refusals[0].at
@@ -169,7 +169,7 @@ def _endless_pull(run: Traced, node: str, healed: int, until: int) -> Found:
     was_follower = {run.role(node, at) for at in (max(since, healed), until)} == {"follower"}
     if not was_follower or is_recent(since, healed, until):
         return NOTHING
-    # No event tells of a snapshot that is still on its way.
+    # The node may be receiving a snapshot: traces do not show a transfer in progress.
     snapshots = run.events(source, SnapshotTaken, 0, until)
     if run.events(node, PullFailed, since, until) or any(s.index > index for s in snapshots):
         return NOTHING
@@ -194,7 +194,8 @@ def circle(run: Traced, node: str, since: int, at: int) -> Found:
     if source != node or any(run.role(each, at) != "follower" for each in path):
         return NOTHING
     closed, last = max((last_change(run.life.sources[each], at), each) for each in path)
-    # A trace does not say when a node stops pulling, and a node may pull from any that is ahead.
+    # The node that closed the cycle did no wrong if its source was ahead of it. The cycle may not
+    # even be real, since a trace does not say when a node stops pulling.
     own, theirs = (run.last_entry(each, closed)[::-1] for each in (last, run.source(last, at)))
     if theirs > own or 4 * (at - closed) < at - since:
         return NOTHING

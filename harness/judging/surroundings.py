@@ -83,13 +83,13 @@ class Surroundings:
 
     def _unsettled(self, anomaly: Anomaly, at: int) -> Found:
         """Explain why a cluster had not settled by time ``at``: nobody leads, or nodes lag."""
-        # Live nodes go on after the verdict: they hand over their leadership, and stop.
+        # Ignore later leaders: live nodes still hand over their leadership when they shut down.
         led_by_then = (led for led in self._life.leaderships if led.from_at <= at)
         last = max(led_by_then, key=lambda led: led.term, default=None)
         if not any(self._traces.values()) or (last is not None and last.node in self.shifted):
             return NOTHING
         healed = anomaly.since or 0
-        # A trace ends with the last event, and not when the node stops leading.
+        # Check the role: ``last.until_at`` may only be the time of the trace's last event.
         if last is not None and self._run.role(last.node, at) == "leader":
             if self.shifted or any(self._has_stopped(node, at) for node in anomaly.nodes):
                 return NOTHING
@@ -232,7 +232,8 @@ class Surroundings:
         if crash := self._latest(Effect.ENDS_PROCESS, node, at, since=booted):
             return Found(f"{node} died while restarting after a fault ({crash})")
         source = run.source(node, at)
-        if not source or "log" not in anomaly.explanation:  # No assertion about the log stopped it.
+        # The explanations below apply only if an assertion about the log stopped the node.
+        if not source or "log" not in anomaly.explanation:
             return NOTHING
         index, term = run.last_entry(node, at)
         for snapshot in run.events(node, SnapshotInstalled, booted, at):

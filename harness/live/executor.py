@@ -184,7 +184,7 @@ class LiveRun:
         client = self._clients[process]
         try:
             outcome = await client.call(call)
-        except Exception as error:  # noqa: BLE001  # Whatever it is, the call may have been executed.
+        except Exception as error:  # noqa: BLE001  # The call may still have been executed.
             outcome = Indeterminate(f"{type(error).__name__}: {error}")
         self._calls.pop(process, None)
         self._tell(self._driver.completed(process, outcome, self._clock.now()))

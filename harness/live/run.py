@@ -122,7 +122,8 @@ async def _check_supported(schedule: Schedule, system: RunningSystem) -> None:
     try:
         check_supported((step.fault for step in schedule.steps), system)
     except UnsupportedFault as error:
-        await system.__aexit__(None, None, None)  # It holds ports and files before it is entered.
+        # The system holds ports and files even before ``__aenter__``.
+        await system.__aexit__(None, None, None)
         raise BadInput(f"--faults: {error}") from error
 
 

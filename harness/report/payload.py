@@ -155,7 +155,7 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     begins = {op.process: op.invoked for op in reversed(ops)}
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
     retired = {op.process for op in ops if op.completed == FOREVER}
-    # A process may begin at the very instant at which the one before it has ended.
+    # Subtract 1, so that a process that begins just as another ends does not overlap with it.
     before_end = np.fromiter(ends.values(), np.int64) - 1
     clients = peak_concurrency(np.fromiter(begins.values(), np.int64), before_end)
     client_of: dict[int, int] = {}
@@ -354,7 +354,7 @@ def _down(
         began = last.at if last.reason else max(blows, default=last.at)
         if began < end and again > 0:
             yield max(began, 0), min(again, end), shortened(last.reason)
-    # Only a start shows that a node had died, so the trace of its last life has no end.
+    # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
     if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
         alive = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
         for fault in faults:

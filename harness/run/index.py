@@ -163,7 +163,7 @@ class RunIndex:
         condition, values = _condition(which)
         first = "verdict = 'valid', " if valid_last else ""
         rows = self._database.execute(
-            f"select {', '.join(_COLUMNS)} from run where {condition}"  # noqa: S608  Our own words.
+            f"select {', '.join(_COLUMNS)} from run where {condition}"  # noqa: S608  No user input.
             f" order by {first}started desc, name desc limit ? offset ?",
             (*values, limit, offset),
         )
@@ -171,7 +171,7 @@ class RunIndex:
 
     def count(self, which: RunFilter = EVERYTHING) -> int:
         condition, values = _condition(which)
-        query = f"select count(*) from run where {condition}"  # noqa: S608  Our own words.
+        query = f"select count(*) from run where {condition}"  # noqa: S608  No user input.
         return int(self._database.execute(query, values).fetchone()[0])
 
     def size(self) -> int:
@@ -261,7 +261,7 @@ class RunIndex:
         marks = ", ".join("?" for _ in range(len(_COLUMNS) + 1))
         for start in range(0, len(names), _MANY):
             rows = [_row(self._root, name) for name in names[start : start + _MANY]]
-            statement = f"insert or replace into run values ({marks})"  # noqa: S608  Only marks.
+            statement = f"insert or replace into run values ({marks})"  # noqa: S608  No user input.
             self._database.executemany(statement, rows)
         return len(names)
 
@@ -409,7 +409,7 @@ def _summary(row: Iterable[object]) -> RunSummary:
     for column in ("faults", "found"):
         values[column] = tuple(filter(None, str(values[column]).split("\n")))
     values["simulated"] = bool(values["simulated"])
-    return RunSummary(**values)  # type: ignore[arg-type]  # As they were stored.
+    return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
 
 
 def _condition(which: RunFilter) -> tuple[str, tuple[str, ...]]:

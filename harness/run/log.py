@@ -129,7 +129,7 @@ def _of_journal(events: Sequence[Event]) -> Iterator[LogLine]:
 def _of_trace(node: str, events: Sequence[NodeEvent]) -> Iterator[LogLine]:
     latest = Nanos(0)
     for event in events:
-        # Only the order of a node's events is certain, so its lines never go back in time.
+        # Keep the events in their order, even if their timestamps go backwards.
         latest = max(latest, Nanos(event.at))
         yield LogLine(at=latest, source="trace", who=node, text=describe_event(event))
 
@@ -145,7 +145,7 @@ def _read_log(path: Path, origin: int) -> tuple[list[LogLine], int]:
                 at=Nanos(int(at) - origin), source="log", who=path.parent.name, text=_said(fields)
             )
         except (ValueError, KeyError, TypeError, AttributeError):
-            untimed += 1  # Not JSON of ours: a crash, or a user's system.
+            untimed += 1  # The line is not our JSON: it comes from a crash or a user's system.
         else:
             lines.append(said)
     lines.sort(key=attrgetter("at"))

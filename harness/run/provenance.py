@@ -51,7 +51,7 @@ def commit() -> str | None:
         return None
     command = ["git", "-C", str(_ROOT), "describe", "--always", "--abbrev=12", "--dirty=+"]
     try:
-        said = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603  Fixed words.
+        said = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603  A fixed command.
     except OSError:
         return None
     return said.stdout.strip() or None

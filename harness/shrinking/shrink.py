@@ -147,7 +147,7 @@ class Shrinking:
             shown = self._shown_in(self._run(plan))
         except Spent:
             raise
-        except Exception:  # noqa: BLE001  A crash of the simulation is not the failure.
+        except Exception:  # noqa: BLE001  A crash is not the failure being shrunk.
             return False
         if not shown:
             return False

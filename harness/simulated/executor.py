@@ -143,7 +143,7 @@ class SimulatedRun:
 
     def _dispatch(self, process: ProcessId, call: Call) -> None:
         # The call may end at once, and the driver must not hear of that while its effects are still
-        # being carried out.  So the call is an event of its own.
+        # being carried out.  So schedule the call as a separate event.
         self._scheduler.at(self._now, self._call, (process, call))
 
     def _call(self, what: tuple[ProcessId, Call]) -> None:
@@ -159,7 +159,7 @@ class SimulatedRun:
     def _completed(self, process: ProcessId, call: Call, ending: Ending) -> None:
         try:
             outcome: Outcome = outcome_of(call, ending)
-        except Exception as error:  # noqa: BLE001  # Whatever it is, the call was executed.
+        except Exception as error:  # noqa: BLE001  # The call was executed despite the error.
             outcome = Indeterminate(f"{type(error).__name__}: {error}")
         self._tell(self._driver.completed(process, outcome, self._now))
 

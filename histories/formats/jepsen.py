@@ -126,7 +126,7 @@ class Jepsen:
             case None if entry.get("type") == "invoke":
                 raise Strange("the entry has no process", number, "process")
             case None:
-                name = f"\0{number}"  # Another client each time.
+                name = f"\0{number}"  # Each entry without a process gets a client of its own.
             case _:
                 pass
         return self.clients.setdefault(str(name), -1 - len(self.clients))

@@ -117,7 +117,7 @@ def _format_of(source: TextFile, beginning: str) -> str:
     """Return the format of a file that begins with these characters."""
     start = beginning.lstrip(" \t\r\n")
     if not start:
-        return "notation"  # Only notation may have blank lines.
+        return "notation"  # Treat blank text as notation, which allows blank lines.
     for name, pattern in _BEGINNINGS:
         if pattern.match(start):
             return name

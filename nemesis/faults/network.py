@@ -284,7 +284,7 @@ class SlowLinks(Imposed, frozen=True, tag="slow"):
     distribution: Distribution = Distribution.UNIFORM
 
     def __post_init__(self) -> None:
-        _ = self.condition  # Making it checks the values.
+        _ = self.condition  # The condition's constructor validates the values.
 
     @property
     def condition(self) -> Slow:
@@ -358,7 +358,7 @@ class BadWeather(Imposed, frozen=True, tag="weather"):
     straggling: float = 0.0
 
     def __post_init__(self) -> None:
-        _ = self.condition  # Making it checks the values.
+        _ = self.condition  # The condition's constructor validates the values.
 
     @property
     def condition(self) -> Weather:

@@ -133,7 +133,7 @@ class _Pipe:
             self._connection.damaged = True
             return
         if self._sink.closed:
-            return  # The sink is gone, and the source will hear of it.
+            return  # Drop the data; the source will be told that the sink has closed.
         hold_s = 0.0 if gate.is_plain else gate.hold_s(len(data), self._loop.time())
         if hold_s:
             gate.counts.bytes_delayed += len(data)
@@ -399,7 +399,7 @@ class Connection:
                     self.damaged = True
                 pipe.drop_held()
 
-    # --- its end ---------------------------------------------------------------------
+    # --- closing ---------------------------------------------------------------------
 
     def lose(self, end: Endpoint) -> None:
         """Close one of the two sockets after a reset or refusal; reset the other if possible."""

@@ -66,8 +66,8 @@ class Listener:
         self._socket.close()
 
     def _pause(self) -> None:
-        # The socket stays readable while descriptors are short: without a pause the loop would spin
-        # on it and starve the connections that could free some.
+        # The socket stays readable while we are out of file descriptors. Without a pause, the event
+        # loop would spin on it and starve the connections that could free some.
         if self._resume is not None:
             self._resume.cancel()
         self._loop.remove_reader(self._socket)

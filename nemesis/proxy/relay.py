@@ -138,7 +138,7 @@ class ConnectionRelay:
         self._waiting: list[_Waiting] = []
         self._now = 0.0
 
-    # --- in and out --------------------------------------------------------------------
+    # --- input and output --------------------------------------------------------------
 
     def receive(self, from_client: bool, data: bytes | memoryview, now: float) -> None:
         """Handle bytes from the client or the server; ``now`` is monotonic time in seconds.
@@ -211,7 +211,7 @@ class ConnectionRelay:
         heard = [number for stream, (number, _) in self._answered.items() if stream <= last]
         return max([self._forgotten_last, *heard])
 
-    # --- what waits --------------------------------------------------------------------
+    # --- delayed messages --------------------------------------------------------------
 
     def next_due(self) -> float | None:
         """Return when the next delayed request or reply is due, in seconds, or ``None``."""
@@ -308,7 +308,7 @@ class ConnectionRelay:
             flow = Outflow(self._server)
             call.requests.append(flow)
         if self._server_leaves:
-            return  # The client may assume that it was not executed, and retry it elsewhere.
+            return  # After GOAWAY, the client knows that this call was not executed, and may retry.
         stream = self._next_stream
         self._next_stream += 2
         self._answered[stream] = number, call

@@ -153,7 +153,7 @@ class Proxy:
             connection.abort()
 
     def _each(self) -> Iterator[Connection]:
-        # This iterates over a copy, because what is done to a connection may end it, or another.
+        # Iterate over a copy, because acting on a connection may close it or another one.
         yield from tuple(self._connections)
 
     def _break(self, connection: Connection) -> None:

@@ -150,7 +150,7 @@ class Host:
             if self._on_stopped is not None:
                 self._on_stopped(violation)
         except BaseException as error:
-            # Not an invariant of ours, but a half-executed Ready must not be continued.
+            # Stop on any other error, too: a half-executed ``Ready`` must not be continued.
             self._end(f"{type(error).__name__}: {error}")
             raise
         finally:
@@ -168,8 +168,8 @@ class Host:
                     case Record(events=events):
                         self._recorder.record(events)
                         if self._is_durable:
-                            # The event ``Persisted`` has just been recorded, which must come
-                            # first (Ready, law 2).
+                            # Tell the node only now, because the event ``Persisted`` must be
+                            # recorded first (Ready, law 2).
                             self._is_durable = False
                             node.persisted()
                     case Persist():

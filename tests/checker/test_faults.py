@@ -49,7 +49,7 @@ def test_one_fault_that_took_effect_is_enough_and_the_note_counts() -> None:
 
 
 def test_a_run_of_which_nobody_can_tell_has_proven_nothing() -> None:
-    # For instance journals from before there was evidence, or runs that were cut short.
+    # A fault's effect is unknown in old journals, which lack evidence, and in interrupted runs.
     runs: tuple[list[Event], ...] = ([began(0), ended(0, effect=None)], [began(0)])
     for events in runs:
         verdict = check_faults([Opened(faults=(KILL,)), *events])

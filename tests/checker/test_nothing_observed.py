@@ -97,7 +97,8 @@ def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
         for outcome in BLIND[kind]
         if answers(call, outcome) and not observes(call, outcome)
     ]
-    assert len(exchanges) >= len(CALLS) - 2  # All but a compare-and-set and an acquired lock.
+    # Only a successful compare-and-set or lock acquisition is always an observation.
+    assert len(exchanges) >= len(CALLS) - 2
     empty = judged(CHECKERS[name], [])
     known = [each for each in exchanges if judged(CHECKERS[name], [each, each]) != empty]
     for blind in (*([exchange] for exchange in exchanges), known):

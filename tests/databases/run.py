@@ -159,7 +159,7 @@ class Result:
 
 def attempt(trial: Trial, seed: int = 1) -> Result:
     """Run ``trial`` until it gives the expected verdict, or until all attempts are used up."""
-    # The name is longer than the path of a Unix socket may be, as users' paths can be.
+    # Users' store paths can exceed the length limit of a Unix socket path, so this one does too.
     with tempfile.TemporaryDirectory(prefix="long-" * 20) as store:
         Path(store).chmod(0o755)  # If we are root, other users run the databases.
         arguments = (*shlex.split(trial.arguments), "--seed", str(seed), "--store", store)

@@ -46,7 +46,7 @@ def test_no_correct_cluster_is_ever_accused(workload: str, histories: int) -> No
         verdict = combine(verdicts.values())
         assert not isinstance(verdict, Invalid), (seed, config, manners, verdict)
         undecided += isinstance(by_workload(verdicts), Inconclusive)
-    # Some runs are too short for any verdict, but few.
+    # A minority of the runs is too short for a verdict.
     print(f"{workload}: {histories} runs, {undecided} inconclusive")
     assert undecided <= 5 + 0.4 * histories
 
@@ -62,7 +62,7 @@ def shows(defect: Defect, workload: str) -> bool:
 
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_a_simple_defect_shows_in_most_short_runs(workload: str) -> None:
-    # So the short runs above would show a wrong accusation, too.
+    # This shows that the short runs above exercise the checkers enough to reveal false alarms.
     assert any(shows(defect, workload) for defect in Defect)
 
 

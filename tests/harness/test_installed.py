@@ -33,7 +33,7 @@ Run = Callable[..., "subprocess.CompletedProcess[str]"]
 def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Build the wheel and unpack it as an installer does."""
     folder = tmp_path_factory.mktemp("wheel")
-    source = folder / "source"  # Building in a copy, because it leaves files behind.
+    source = folder / "source"  # Build in a copy, because the build leaves files behind.
     shutil.copytree(ROOT, source, symlinks=True, ignore=GENERATED)
     build = ("wheel", "--no-deps", "--no-build-isolation", "--quiet", "--wheel-dir", folder, source)
     subprocess.run([sys.executable, "-m", "pip", *build], check=True)

@@ -96,7 +96,7 @@ def test_nothing_observed_is_never_valid(asked: CheckOptions, files: list[Path])
         try:
             code = check_file(path, FileOptions(asked=asked), Budget(), as_json=True)
         except (BadInput, HistoryError):
-            continue  # The history belongs to another workload, which is reported.
+            continue  # The check rejected the history as one of another workload.
         judged += 1
         assert code is not ExitCode.VALID, path.read_text()
     assert judged, "some history must be one of such a test"

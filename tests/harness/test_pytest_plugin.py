@@ -126,7 +126,7 @@ def kept(suite: pytest.Pytester) -> list[str]:
 
 def test_only_the_wrong_run_fails_is_explained_and_is_kept(suite: pytest.Pytester) -> None:
     suite.makepyfile(SIMULATED)
-    # The other tests do without xdist.
+    # Only this test runs the plugin under xdist.
     done = suite.runpytest_subprocess("-n", "2")
     done.assert_outcomes(passed=1, failed=1)
     said = done.stdout.str()

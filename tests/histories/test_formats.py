@@ -238,7 +238,7 @@ def test_porcupines_operations_are_read_as_json(tmp_path: Path) -> None:
     assert [
         (op.process, op.call, op.outcome, op.invoked, op.completed) for op in reading.history.ops
     ] == expected
-    # Tests that do not number their clients call all of them 0.
+    # Porcupine tests that do not number their clients give every client the ID 0.
     nobody = [{**operation, "ClientId": 0} for operation in OPERATIONS]
     reading = read_text(tmp_path / "operations.json", json.dumps(nobody), Texts())
     assert len({op.process for op in reading.history.ops}) == len(OPERATIONS)
@@ -447,7 +447,7 @@ def test_in_a_line_that_is_too_long_nobody_looks_for_a_column(
 def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(documents, "LONG", 0)  # Only long histories of lists have a quick way.
+    monkeypatch.setattr(documents, "LONG", 0)  # Only long files are read the quick way.
     path = tmp_path / "history.edn"
     path.write_text(
         "{:process 0, :type :invoke, :f :txn, :index 0, :value [[:append 3 1] [:r 3 nil]]}\n"
@@ -462,7 +462,7 @@ def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_o
         "{:process 0, :type :invoke, :f :txn, :value [[:r 3 nil] [:r 4 nil]]}\n"
         '{:process 0, :type :ok, :f :txn, :value [[:r "3" ["a" 2]] [:r 4 nil]]}\n'
     )
-    # These transactions fit into any store, for which there is no quick way.
+    # The form ANY_STORE accepts the same transactions, but always reads them the general way.
     quick, general = (read_history(path, form).history for form in (LISTS, ANY_STORE))
     assert [op.call for op in quick.ops] == [op.call for op in general.ops]
     assert quick.faults == general.faults

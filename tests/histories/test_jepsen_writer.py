@@ -39,7 +39,7 @@ def test_a_run_of_every_workload_is_judged_alike_when_read_back(name: str, tmp_p
     form = ANY_STORE if name == "log" else workload(name).form
     reading = read_back(history, tmp_path / "history.edn", form)
     again = reading.history
-    # The answer nil means an absent object to us, but no answer to Jepsen.
+    # Some reads of nil are left out: nil means "absent" to Hearsay, but "no answer" to Jepsen.
     assert len(again.ops) + sum(count for _, count in reading.left_out) == len(history.ops)
     for checker in workload(name).checkers():
         assert isinstance(judge(checker, history, Budget()), Valid), checker.name

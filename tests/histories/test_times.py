@@ -22,7 +22,7 @@ def entries(*told: tuple[int, str, int | None]) -> list[HistoryEntry]:
 
 
 def test_times_that_agree_with_the_order_stay_as_they_are() -> None:
-    # Equal times stay, too: calls that touch overlap.
+    # Equal times stay too: a call that begins just as another ends is concurrent with it.
     times = times_of(entries((0, "invoke", 5), (0, "ok", 5), (1, "invoke", 5), (1, "ok", 9)))
     assert (list(times.of), times.measured, times.note) == ([5, 5, 5, 9], True, "")
 
@@ -99,7 +99,7 @@ def test_a_process_that_goes_back_by_a_moment_is_mended() -> None:
 def test_mended_times_assert_no_order_that_the_given_ones_deny(
     steps: list[tuple[int, int]],
 ) -> None:
-    # Each process calls and is answered in turn, at times that never go back for it.
+    # Each process alternates between invocation and completion, and its clock never goes back.
     clocks, calling = dict.fromkeys(range(4), 0), dict.fromkeys(range(4), False)
     told: list[tuple[int, str, int]] = []
     for process, later in steps:

@@ -48,11 +48,11 @@ EXEMPT = {
     ("harness/wall_clock.py", "datetime.now"): "names run directories",
     ("harness/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
 }
-# Each file here stands by itself, as a user's would.
+# Files in these folders are self-contained, like a user's, so they may repeat class names.
 MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "harness/systems/bundled/")
 # Docstrings of functions, summaries of commands and the help of switches begin with one of these.
 VERBS = frozenset(Path(__file__).with_name("verbs.txt").read_text(encoding="utf-8").split())
-# The help of an option that begins with one of these is a fragment: it leans on something unsaid.
+# An option's help that begins with one of these words is a sentence fragment.
 LEANING = frozenset(
     {
         *("as", "at", "by", "for", "from", "in", "of", "on", "than", "to", "until", "with"),
@@ -242,7 +242,7 @@ def test_help_is_never_a_fragment() -> None:
         for option in options(workload):
             problem = _fragment(option.meaning)
             assert problem is None, f"{workload}: {option.name}: {problem}: {option.meaning!r}"
-            # They are shown as cells of a table.
+            # These texts are shown as table cells, so they have no capital and no full stop.
             assert option.meaning[0].islower(), f"{workload}: {option.name}: {option.meaning!r}"
             assert not option.meaning.endswith("."), f"{workload}: {option.name}"
 

@@ -69,7 +69,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     )
     | frozenset({"msgspec", "numpy", "typer", "click", "rich", "jinja2", "starlette", "uvicorn"})
     | frozenset({"distributed", "pyarrow"}),
-    # Written as users write theirs: with Hearsay's public names, and a driver.
+    # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     "hearsay.harness.systems.bundled": frozenset({"hearsay", "psycopg", "pymysql", "redis"}),
     "hearsay.harness.pytest_plugin": frozenset({"hearsay.harness", "pytest"}),
     "hearsay.harness.systems.gossip_raft.calls": frozenset(
@@ -138,7 +138,7 @@ PURE_INSIDE_HARNESS = (
     "hearsay.harness.driver.effects",
     "hearsay.harness.seeds",
 )
-# Modules that only import others by name, or read the file that their caller names.
+# These otherwise pure modules may import modules by name, or read a file that the caller names.
 SHELL_LIBRARY = {
     "hearsay": frozenset({"importlib"}),
     "hearsay.histories.errors": frozenset({"pathlib"}),
@@ -191,7 +191,7 @@ def test_nothing_is_imported_by_its_bare_name() -> None:
 
 
 def test_the_rooms_of_a_package_import_one_another_in_one_direction() -> None:
-    # Modules beside the folders are exempt: they are common to the folders, or combine them.
+    # Only subfolders are checked: the modules next to them hold shared code, or combine them.
     houses: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
     folders = {module_name(path.parent / "__init__.py") for path in python_files()}
     for path in python_files():

@@ -205,7 +205,7 @@ def failing_run(workload: str) -> Simulated | None:
 
 @pytest.mark.parametrize("workload", CONTROLS)
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Some bugs keep a cluster from ever settling, which no workload waits for.
+    # Some bugs keep the cluster from ever settling, so shorten the wait.
     monkeypatch.setattr("hearsay.harness.simulated.run.SETTLE_MAX", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (

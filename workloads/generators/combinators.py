@@ -229,7 +229,8 @@ class EachProcess:
                     pass
                 case _:
                     assert_never(step)
-        # A process with a call in flight may yet be retired, and its successor starts over.
+        # We are not exhausted while a call is in flight: its process may be replaced by a new one,
+        # which starts afresh.
         return (Pending(until) if left else EXHAUSTED), self._with(copies, context.concurrency)
 
     def update(self, completion: Completion) -> Generator:

@@ -160,7 +160,7 @@ def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     ]
     if not mutators:
         return [[] for _ in ops]
-    # All need the first mutator, and that one needs the others: O(n) edges instead of O(n^2).
+    # Every op depends on all mutators. Going through the first one takes O(n) edges, not O(n^2).
     needed = [[mutators[0]] for _ in ops]
     needed[mutators[0]] = mutators[1:]
     return needed

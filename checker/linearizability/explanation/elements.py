@@ -153,7 +153,7 @@ def _is_seen(op: Op, token: Hashable) -> bool:
     if isinstance(token, str):
         return False
     name = token[0]
-    # The answer None says that nothing was there, and no operation needs to have added that.
+    # An answer of None means that nothing was there, so it shows no element.
     return bool(answers) and name not in {"removed", "out"} and _element(token) is not None
 
 

@@ -97,17 +97,19 @@ def explain(
     """
     if told := tell_of_missing(core, clock_for(core)):
         return _anomaly(key, told, core, core[0])
-    part = replace(part, ops=tuple(part.ops))  # They are read again and again.
+    part = replace(part, ops=tuple(part.ops))  # Build the ops once: they are read often.
     is_text = isinstance(model, Text)
     if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
         return _anomaly(key, *stale, core[0])
     element = _of_element(part.ops, stuck.op, model) if stuck else None
     within = element or within
     is_counted = stuck is not None and stuck.counted is not None
-    # Texts have many long states, and a key refuted by counting has too many states as well.
+    # A search is expensive for texts (many long states), and for a key that was refuted by counting
+    # (too many states).
     is_hard = is_counted or (within is not None and is_text)
     prefix = None
-    if element is None or len(part.ops) <= SMALL_OPS_MAX:  # Else all elements make one huge state.
+    # Do not search all elements of a large collection together: they would form one huge state.
+    if element is None or len(part.ops) <= SMALL_OPS_MAX:
         prefix = _first_stuck(part.ops, model, budget, _EASY_STATES_MAX if is_hard else None)
     known = None if stuck is None else _known(key, part, stuck, model, budget)
     if known is not None and (prefix is None or known.culprit == prefix.op.index):
@@ -122,7 +124,7 @@ def explain(
     suspects = part.ops if within is None or prefix is not None else within
     reduced = minimal_part(suspects, prefix or stuck, model, budget, is_first=prefix is not None)
     if known is not None and len(known.evidence) < len(reduced.ops):
-        return known  # It accuses a later answer, but with less evidence.
+        return known  # This proof blames a later answer, but needs fewer operations.
     evidence = reduced.ops
     culprit = _first_stuck(evidence, model, budget)
     if culprit is None:

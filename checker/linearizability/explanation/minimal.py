@@ -154,7 +154,7 @@ class _Oracle(Generic[State]):
     def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
         self._ops = ops
         self._model = model
-        # Nobody could follow a proof that is harder than this.
+        # Cap the search: a proof that needs more states would be too hard for a reader to follow.
         self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
         self._identified = known_as(model)
         self._refuter = refuter(ops, model) if len(ops) > SMALL_OPS_MAX else None
@@ -282,7 +282,7 @@ class Reduction:
         size = len(self._ops)
         while size > 1 and not self._oracle.is_spent():
             size = (size + 1) // 2
-            # Later operations first, as they explain less.
+            # Try to remove later operations first, as they help less to explain the violation.
             for start in range(len(self._ops) - size, -size, -size):
                 among = range(max(start, 0), start + size)
                 chunk = [at for at in among if at in kept and at not in vital]

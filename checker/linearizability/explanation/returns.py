@@ -126,7 +126,7 @@ class _Return:
         )
         rest = [late if op is source else op for op in self.evidence if op is not self.seer]
         rest.sort(key=lambda op: op.invoked)
-        # Every op gets a process of its own, as the late one may overlap the next of its process.
+        # Give every op its own process: ``late`` may overlap the next op of its process.
         moved = [
             changed(op, index=index, process=ProcessId(index)) for index, op in enumerate(rest)
         ]

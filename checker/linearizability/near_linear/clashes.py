@@ -48,7 +48,7 @@ def clash(rows: Rows, key: int, first: int) -> Clash | None:
     made_up = at_all[sources[sees[at_all]] == 0]
     if made_up.size:
         return _violation(low, [int(made_up[0])], _PHANTOM)
-    # The write that installed each value, where nothing else can have installed it.
+    # ``maker[v]`` is the write of ``v`` if that write is its only source, and -1 otherwise.
     maker = np.full(values, -1, dtype=np.int64)
     writes = np.flatnonzero(may_install & (kind == _WRITE) & (argument >= 0))
     maker[argument[writes]] = writes
@@ -84,15 +84,15 @@ def _within(
     seen, at = np.unique(sees[seers], return_index=True)
     if not seen.size or not answered.size:
         return None
-    # The stretch of a value lasts from the first completion (of the operation ``begins``) to the
-    # last invocation (of ``ends``) among the operations on it.
+    # The register must hold a value during its *stretch*: from the first completion (of the op
+    # ``begins``) to the last invocation (of the op ``ends``) among the ops on that value.
     begins = maker[seen]
     begins = np.where(completed[seers[at]] < completed[begins], seers[at], begins)
     by_invocation = seers[np.argsort(-invoked[seers], kind="stable")]
     ends = by_invocation[np.unique(sees[by_invocation], return_index=True)[1]]
     order = np.argsort(completed[begins], kind="stable")
     begins, ends, seen = begins[order], ends[order], seen[order]
-    # ``longest`` is the last to end among the stretches that begin no later than each one.
+    # ``longest[i]`` is the stretch that ends last among the stretches 0 to i.
     until = invoked[ends]
     latest = np.maximum.accumulate(until)
     longest = np.maximum.accumulate(np.where(until == latest, np.arange(until.size), 0))

@@ -49,8 +49,9 @@ _HINTS: Final = {
     _LOST: "the counter value lacks an increment that had ended before the value was asked for",
 }
 
-# The role of a row: it plays none, it saw the sum, it incremented and returned the sum, it
-# incremented and returned no sum, or it added 0 and returned no sum, which fits anywhere.
+# The roles of a row: irrelevant (_NONE), saw the sum (_SEEN), incremented and returned the sum
+# (_TOLD), incremented and returned no sum (_FREE), or added 0 and returned no sum (_IDLE), which
+# fits anywhere.
 _NONE, _SEEN, _TOLD, _FREE, _IDLE = range(5)
 
 

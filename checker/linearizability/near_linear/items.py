@@ -120,7 +120,7 @@ def pair(  # type: ignore[no-untyped-def]
                     break
     if code == TAKEN_TWICE:
         named[0] = maker[result[named[1]]]
-    # Without an argument or a result the index is -1, the last place, which is reset as well.
+    # An op without an argument or result has the index -1, so the spare last entry is reset too.
     for at in range(low, high):
         maker[argument[at]] = -1
         taker[result[at]] = -1
@@ -220,7 +220,7 @@ def answer_of(
         return Undecided(reason=REASONS[code])
     if code in hints:
         return violation(code, named)
-    # Only ``pair`` finds the other codes, and their core is evidence enough.
+    # The other codes come from ``pair``; the ops in ``core`` are enough to prove them.
     return clash_of(set(), named, HINTS[code])
 
 

@@ -259,7 +259,7 @@ def _count(low, high, kind, token, lock, permits, named, moment, change):  # typ
     """
     order = np.empty(high - low, dtype=np.int64)
     many = 0
-    # The sort is stable, so releases come first among what happens at one moment.
+    # List releases first: the stable sort then keeps them before acquires of the same moment.
     for wanted in (_RELEASE, _ACQUIRE):
         for at in range(low, high):
             if kind[at] == wanted and moment[at] != _NEVER:
@@ -279,7 +279,7 @@ def _count(low, high, kind, token, lock, permits, named, moment, change):  # typ
             return _FOREIGN
         if before >= 0 and moment[before] == moment[at]:
             return _TIED
-        # An owner that was not told its token has the least one possible.
+        # If the owner was not told its token, assume the smallest possible one.
         mine = token[at] if token[at] >= 0 else last + 1
         if mine <= last:
             named[0] = at

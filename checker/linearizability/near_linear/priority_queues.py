@@ -180,7 +180,8 @@ def _take_up(items, order, moments):  # type: ignore[no-untyped-def]
     none.
     """
     times = distinct(np.concatenate((items[PUT_BY], items[TAKE_FROM])))
-    # From each moment ``last_of`` leads to the next one at which no item so far has to be there.
+    # ``last_of(free, i)`` is the first moment from i on at which no item handled so far has to be
+    # in the queue.
     free = np.arange(times.size + 1)
     for at in range(order.size):
         item = order[at]

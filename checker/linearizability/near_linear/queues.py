@@ -315,7 +315,7 @@ def _line_up(items):  # type: ignore[no-untyped-def]
     """
     many = items.shape[1]
     done = np.zeros(many, dtype=np.bool_)
-    # An item is ready when it was met twice: by the order of puts and by that of takes.
+    # ``met`` counts the orders (of puts, of takes) that allow an item next; at 2 it is ready.
     met = np.zeros(many, dtype=np.int64)
     order = np.empty(many, dtype=np.int64)
     ready = np.empty(many, dtype=np.int64)

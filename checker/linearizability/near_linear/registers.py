@@ -190,10 +190,11 @@ def _decide(  # type: ignore[no-untyped-def]
         _forget(low, high, argument, expected, result, scratch)
 
 
-# The rows of ``scratch``, which has a column for each value. They hold operations: one that saw
-# the value, the one that installed it (and how many did, less one), the one that replaced it, and
-# of its reads the one completed first and the one invoked last. The last columns serve the
-# numbers -1 (no value) and -2 (an initial value that no operation names).
+# The rows of ``scratch``, which has a column for each value. They hold an op that saw the value
+# (_SEEN), the op that installed it (_MAKER), the number of such ops minus one (_MAKERS), the op
+# that replaced it (_CLAIM), its first read to complete (_EARLIEST) and its last read to be invoked
+# (_LATEST). The last two columns are for the value numbers -1 (no value) and -2 (an initial value
+# that no operation names).
 _SEEN, _MAKER, _MAKERS, _CLAIM, _EARLIEST, _LATEST = range(6)
 
 

@@ -223,7 +223,7 @@ def _violation(rows: Rows, key: int, place: Int64s, code: int, core: list[int]) 
                 named.append(at)
                 break
     elif code == _LATE and answered.size:
-        # The first set that shows the earlier operation separates it from the later one.
+        # Add a read of the smallest set that shows the first op: it puts that op before the second.
         early = int(place[named[0]])
         if kind[named[0]] != _READ:
             added = (kind == _ADD) & (rows.argument == rows.argument[named[0]])

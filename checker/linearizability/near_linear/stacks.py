@@ -149,8 +149,8 @@ def _witness(rows: Rows, key: int) -> Int64s:
     goes_in = steps > 0
     ops = np.where(goes_in, items[PUT, item], items[TAKE, item])
     begins = np.where(goes_in, items[PUT_FROM, item], items[TAKE_FROM, item])
-    # A take that found nothing comes right before an item goes into the empty stack: the first one
-    # that need not be there before that take.
+    # Place each take that found nothing right before the first push onto an empty stack that can
+    # wait until after that take.
     ground = np.flatnonzero(since != START)
     before = np.append(ground, steps.size)[np.searchsorted(since[ground], found[order])]
     ops = np.insert(ops, before, np.array(empties, np.int64)[order])
@@ -229,8 +229,8 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
     early = tree_of(-items[PUT_FROM])
     bottoms = tree_of(np.full(many, START, dtype=np.int64))
     following = np.arange(many + 1)
-    # The remaining tasks, last first: arrange a piece (its bounds), or take out an item (and -1).
-    # A piece is a range of items between two moments at which the stack may be empty.
+    # ``work`` is a stack of tasks: (low, high) arranges a piece, and (item, -1) pops that item. A
+    # piece is a range of items between two moments at which the stack may be empty.
     work = np.empty((many + 2, 2), dtype=np.int64)
     work[0, 0], work[0, 1], todo = 0, many, 1
     count, depth = 0, 0
@@ -245,7 +245,7 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
         low = last_of(following, low)
         if low >= high:
             continue
-        # Nothing covers the beginning of a piece, so its first item is no place to split it.
+        # The stack may always be empty at the start of a piece, so do not split the piece there.
         if not opened[low]:
             opened[low] = True
             add(cover, delta, low, low + 1, NOWHERE)
@@ -255,7 +255,7 @@ def _unstack(items, steps, since):  # type: ignore[no-untyped-def]
             work[todo + 1, 0], work[todo + 1, 1] = low, split
             todo += 2
             continue
-        # Items that may have gone in before the first one had to be there can be at the bottom.
+        # An item can be at the bottom only if its push began by the first push's deadline.
         first = items[PUT_BY, low]
         while True:
             item = greatest(early, low, high)

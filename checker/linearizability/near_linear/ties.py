@@ -24,7 +24,7 @@ def touching(rows: Rows) -> Int64s:
     """Return the keys on which a process began an operation just as its previous one ended."""
     process = rows.process
     bound = int(process.max(initial=0)) + 1
-    if bound > 8 * process.size + 1024:  # Too sparse for a table: renumber them.
+    if bound > 8 * process.size + 1024:  # The process numbers are too sparse for a table.
         names, process = np.unique(process, return_inverse=True)
         bound = names.size
     level = np.zeros(process.size, dtype=np.int64)

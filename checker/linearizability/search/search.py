@@ -381,7 +381,7 @@ class _Search(Generic[State]):
         for (state, done), entries in self._frontier.items():
             for entry in entries:
                 self._arrive(wave, state, done, entry)
-        for state, done, entry in wave.work:  # ``_arrive`` appends to it meanwhile.
+        for state, done, entry in wave.work:  # The list grows during the loop.
             for successor in self._successors(state, done, entry):
                 self._arrive(wave, *successor)
         del self._open[bit], self._bits[op.index]
@@ -437,7 +437,7 @@ class _Search(Generic[State]):
         """
         if better.owed & ~worse.owed:
             return False
-        # One subtraction compares all counters: each one's spare top bit survives unless borrowed.
+        # One subtraction compares all counters: it clears a guard bit where ``better`` used more.
         guards = self._guards
         return not better.used or ((worse.used | guards) - better.used) & guards == guards
 
@@ -504,7 +504,7 @@ class _Search(Generic[State]):
                 if isinstance(self._model.step(state, op.call, op.outcome), Inconsistent):
                     continue
                 entry = _Entry(entry.owed & ~bit, entry.used, self._extended(entry.trail, op))
-                # Only where ops of one process touch can one observer have waited for another.
+                # Repeat only if ops of one process touch in time: one may be waiting for this op.
                 progress = bool(self._after)
         return entry
 
@@ -593,6 +593,6 @@ def _order(trail: Trail) -> tuple[int, ...]:
 
 
 def _as_array(order: Sequence[int]) -> Int64s:
-    import numpy as np  # noqa: PLC0415  It takes long to import, and few ask for the order.
+    import numpy as np  # noqa: PLC0415  The import is slow, and few callers need the order.
 
     return np.array(order, dtype=np.int64)

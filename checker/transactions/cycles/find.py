@@ -293,14 +293,14 @@ class _Hunt:
             first = first[(shown[region.src[first]] | shown[region.dst[first]]) == 0]
             edges, work = self._shortest(kind, EXTRAS[suffix], first, avoid, (enough, give_up))
             if not edges:
-                # A search for one of Adya's classes ends early only after a worse one was found,
-                # which rules out every model that this one would.
+                # An Adya class is never undecided: its search gives up only after a worse class was
+                # found, and that one already rules out the same models.
                 if not seen and work >= give_up and kind not in _ADYA:
                     self.undecided.append(kind.name)
                 return
             steps = _simplest(self._steps(edges))
             cycle = Cycle(_special_name(kind, steps), steps)
-            # A walk may have gone around a worse cycle twice, which may be known already.
+            # The walk may reduce to a cycle of a worse class, which may have been found already.
             if cycle not in self.found:
                 self.found.append(cycle)
             shown[region.src[edges]] = 1

@@ -38,7 +38,7 @@ def adjacency(src: Array, start: Array, order: Array) -> None:
         u = src[e] + 1
         start[u] -= 1
         order[start[u]] = e
-    # Each start[u + 1] now is where u begins: move all down by one place.
+    # Now start[u + 1] is where the edges of u begin, so shift all entries down by one place.
     for u in range(nodes):
         start[u] = start[u + 1]
     start[nodes] = len(src)

@@ -152,7 +152,8 @@ def _ordered(
     cyclic = _cyclic_keys(columns, slots, later) if len(assumed.slot) else _NO_KEYS
     keep = later < versions
     keep[keep] = ~np.isin(columns.version_key[later[keep]], cyclic)
-    keep[: len(replaced.slot)] = True  # A cycle of these alone is also a transaction cycle.
+    # Keep all pairs of ``replaced``: a cycle among them is also a cycle of transactions.
+    keep[: len(replaced.slot)] = True
     slots, later = slots[keep], later[keep]
     certain = _certainly_written(inferred, later) & ~_by_one_writer(inferred, slots, later)
     slots, later = slots[certain], later[certain]

@@ -126,7 +126,9 @@ class Orders:
     def answer(self, model: str) -> Solution:
         """Return whether the transactions can be ordered as ``model`` demands."""
         if self._lists and model in _OF_SESSIONS and self._inferred.unordered.any():
-            return Solution.OPEN  # These models allow lists to diverge, but their checks do not.
+            # These models allow reads to disagree on a list's order, but our checks for them assume
+            # that all reads agree.
+            return Solution.OPEN
         if model in DEMANDS:
             return self._demanded(model)
         if model in self.known:

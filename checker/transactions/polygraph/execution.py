@@ -77,7 +77,7 @@ def executes(polygraph: Polygraph, src: Int32s, dst: Int32s, budget: Budget, run
                 run.undo(plan, state, early)
                 _learn(plan, state, late, early)
                 break
-        else:  # None of these can be reversed.
+        else:  # None of the swaps is possible.
             if size:
                 return False
     return False

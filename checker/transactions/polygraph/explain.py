@@ -172,7 +172,7 @@ class Reasons:
             if seen is not None and reader != seen.writer:
                 self._readers.setdefault(seen, []).append(reader)
                 self._take_read(seen.writer, reader, key)
-        graph = self._inferred.graph  # It also has reads that follow the reader's own append.
+        graph = self._inferred.graph  # The graph also has reads after the reader's own append.
         for at in np.flatnonzero(graph.kind == WR):
             self._take_read(int(graph.src[at]), int(graph.dst[at]), int(graph.key[at]))
 
@@ -319,7 +319,7 @@ class Reasons:
             yield f"If {order}: {self._reason(first, second, one)}"
             yield f"If {opposite}: {self._reason(second, first, other)}"
             return
-        # The state before all writes comes first, and a conclusion need not be stated twice.
+        # Give no reason if ``first`` is the initial state, or if it would only repeat ``order``.
         if first.version >= 0 and other.way != (order,):
             how = (
                 self._why_before(first, second, other)

@@ -123,7 +123,7 @@ def _judged(
     if converges:
         return _fit(polygraph, [*assumed, *found], run)
     one, other = _joined(found)
-    # Everybody knows of the state before all writes, which the last transaction wrote.
+    # The last transaction stands for the initial state, so no write can come before it.
     if (other == polygraph.accesses.txns - 1).any():
         return Solution.NO_ORDER
     for first, table in known.blocks():

@@ -164,7 +164,7 @@ def overwritten_by_clock(
                     missed[i] = max(missed[i], clock[reader[at], i])
             for r in range(count):
                 i = chain[runs[r]] - first
-                # Find the first writer of which the readers did not know.
+                # Find the first writer that none of the readers knew about.
                 low = runs[r]
                 high = runs[r + 1]
                 while low < high:

@@ -47,7 +47,7 @@ def add(name: str, configuration: Path | None, data: Path) -> ExitCode:
             nothing was changed.
         EnvironmentFailure: The node does not start, or the cluster has no leader.
     """
-    # Reserved until this command ends; not needed if the node already has addresses.
+    # These ports stay reserved until the command ends; a node that has addresses ignores them.
     port, observed = ReservedPort(), ReservedPort()
     with closing(port), closing(observed), as_command_errors():
         known = known_cluster(configuration, data)
@@ -162,8 +162,8 @@ async def _add(spec: NodeSpec, known: Configuration) -> ExitCode:
             if started.metrics is not None:
                 scheme = "http" if known.tls is None else "https"
                 console.print(f"{spec.id}  {scheme}://{started.metrics}/metrics")
-            # Asked only after the start: if the node is a member already, the others may need its
-            # vote to have a leader who can answer.
+            # Ask only after the node has started: if it is already a member, the others may need
+            # its vote to elect a leader that can answer.
             if spec.id not in (await administrator.membership(ASK_TIMEOUT_S)).members:
                 answer = await administrator.ask(AddServer(spec.id, address), ASK_TIMEOUT_S)
                 code = _conclude(answer, f"{spec.id}  {address}  joined as a learner")

@@ -62,7 +62,7 @@ class _Renamed(dict[str, str]):
         super().__init__(renamed)
         self.unused = set(renamed)
 
-    def get(self, name: str, default: str) -> str:  # type: ignore[override]  # The only use.
+    def get(self, name: str, default: str) -> str:  # type: ignore[override]  # Always given a default.
         self.unused.discard(name)
         return super().get(name, default)
 

@@ -192,7 +192,7 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
         print(json.dumps([_plain(store, run) for run in deleted], indent=2))
         return ExitCode.VALID
     with closing(RunIndex(store)) as index:
-        index.refresh()  # On a full disk, the index of ``prune`` was only in memory.
+        index.refresh()  # If the disk was full, ``prune`` updated only an index in memory.
         left, size = index.count(), index.size()
         spared = Counter(run.verdict for run in index.search(which))
     freed = sum(run.size for run in deleted)

@@ -130,8 +130,8 @@ def _spread(
 ) -> list[Result]:
     """Apply ``work`` to the items in parallel, with a progress bar; results are in any order."""
     results = spread(work, items, jobs)
-    # The workers are forked when the first result is asked for: only then may the bar start a
-    # thread.
+    # Asking for the first result forks the workers. Do that before the progress bar starts its
+    # thread, since a fork is unsafe if there are threads.
     made = [result for _, result in islice(results, 1)]
     rest = track(
         results,

@@ -235,7 +235,7 @@ class Participant:
         asked = self.sent
         while len(self._log) < len(rest.log):
             self.write()
-        self.be_silent()  # It forgets who elected it.
+        self.be_silent()  # Let time pass, so that its voters no longer count as recently heard.
         for peer, report in enumerate(rest.reports):
             if report is not None:
                 self._hear(peer, report, UpdatePosition(), 3)

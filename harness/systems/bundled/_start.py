@@ -18,19 +18,19 @@ class Client:
         self.lines = self.connection.makefile("r")
 
     def call(self, call: Call) -> Outcome:
-        # Ok(...) has the values that were read.  Return Failed("why") only if the call certainly
-        # took no effect.  Raise any exception if you do not know: Hearsay then allows for both.
+        # Return Ok(...) with the values read, or Failed("why") if the call certainly had no effect.
+        # If you do not know, raise any exception: Hearsay then allows for both possibilities.
         match call:
             case Read(key=key):
                 return Ok((self.ask("get", key),))  # None if there is no such key.
             case Write(key=key, value=value):
                 self.ask("put", key, value)
                 return Ok()
-            # Is there no such call in your system?  Then add --option writes-percent=100.
+            # If your system has no compare-and-set, add --option writes-percent=100.
             case CompareAndSet(key=key, expected=expected, replacement=replacement):
-                # The value that was there; it was replaced only if it was the expected one.
+                # Return the old value.  The server replaces it only if it equals `expected`.
                 return Ok((self.ask("cas", key, expected, replacement),))
-            case _:  # Other workloads send other calls: hearsay workloads
+            case _:  # Other workloads send other calls; see `hearsay workloads`.
                 raise NotImplementedError(call)
 
     def ask(self, *question: object) -> int | None:
@@ -47,19 +47,20 @@ class Client:
 
 
 class MySystem(System):
-    # What does it guarantee?  "linearizable", "sequential", "snapshot-isolation" ...
+    # State your system's guarantee: "linearizable", "sequential", "snapshot-isolation" ...
     promises = "linearizable"
 
     # A line in a node's log that matches one of these fails the run.
     log_alarms = ("panic:",)
 
-    # An option: hearsay run --system ... --set sync=no
+    # This is an option that you can set: hearsay run --system ... --set sync=no
     sync: bool = True
 
     def command(self, node: Node) -> list[str]:
-        # TODO: start your server.  It must stay in the foreground, listen on this port, and keep
-        # its data in this directory, where it also starts: Path(__file__).with_name("server.py")
-        # is a file beside this one.  node.address_of("n1") is where it reaches another node.
+        # TODO: start your server.  It must stay in the foreground, listen on node.port(), and keep
+        # its data in node.directory, which is also its working directory.  To name a file beside
+        # this one, use Path(__file__).with_name("server.py").  The server reaches another node at
+        # node.address_of("n1").
         return [
             "my-server",
             *("--port", str(node.port()), "--data", str(node.directory)),
@@ -69,7 +70,7 @@ class MySystem(System):
     def connect(self, node: Node) -> Client:
         return Client(node)
 
-    # There is more: ready, setup, leader, address ...  See: python -c 'help("hearsay.System")'
+    # More methods: ready, setup, leader, address ...  See: python -c 'help("hearsay.System")'
 
 
 system = MySystem()

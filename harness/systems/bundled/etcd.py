@@ -27,7 +27,7 @@ class Client:
         self.http.connect()
         self.seen: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
         self.written: dict[str, Any] = {}
-        self.watches: dict[tuple[str, int], Any] = {}  # Each by its log and next revision.
+        self.watches: dict[tuple[str, int], Any] = {}  # Open streams by (log, next revision).
 
     def call(self, call: Call) -> Outcome:
         self.seen, self.written, self.lease = {}, {}, "0"
@@ -103,7 +103,7 @@ class Client:
         self.http.request("POST", f"/v3/{method}", json.dumps(question))
         answer: dict[str, Any] = json.load(self.http.getresponse())
         if "error" in answer:
-            raise HTTPException(answer["error"])  # It may have been executed nevertheless.
+            raise HTTPException(answer["error"])  # The call may still have been executed.
         return answer
 
     def close(self) -> None:

@@ -51,7 +51,7 @@ class Client(MaelstromClient):
             case Increment(by=by):
                 self.ask("add", delta=by)
             case Add(key=key, element=int(element)):
-                # The nodes have only one set, and the workload has several.
+                # The nodes have one set and the workload several, so encode the key in the element.
                 is_broadcast = self.workload == "broadcast"
                 kind, field = ("broadcast", "message") if is_broadcast else ("add", "element")
                 self.ask(kind, **{field: number(key) * SET_SIZE_MAX + element})
@@ -92,7 +92,7 @@ class Client(MaelstromClient):
             raise
 
     def poll(self, key: str, start: int) -> tuple[Any, ...]:
-        if key not in self.consumed:  # A new consumer asks this, though the workload begins at 0.
+        if key not in self.consumed:  # Ask as a new consumer would; the answer is not used.
             self.ask("list_committed_offsets", keys=[key])
             self.consumed.add(key)
         messages = self.ask("poll", offsets={key: start})["msgs"].get(key, [])

@@ -68,7 +68,7 @@ class Client:
 
 
 class MariaDB(System):
-    user = "mysql"  # It refuses to run as root.
+    user = "mysql"  # MariaDB refuses to run as root.
     refusals = (1020, 1205, 1213)  # Write conflicts, lock time-outs, deadlocks: all rolled back.
     files = ("data/ib_logfile0",)
     default_workload, default_nodes = "mini", 1
@@ -88,7 +88,7 @@ class MariaDB(System):
         return [
             *(find_program("mariadbd", package="mariadb-server"), "--no-defaults"),
             *(f"--datadir={data}", f"--init-file={schema}"),
-            "--socket=socket",  # Relative to the data: a whole path may be too long for a socket.
+            "--socket=socket",  # Relative to --datadir: an absolute path may be too long.
             *(f"--port={node.port()}", "--bind-address=127.0.0.1", "--skip-name-resolve"),
             *("--innodb-lock-wait-timeout=1", f"--transaction-isolation={self.isolation.upper()}"),
         ]

@@ -86,7 +86,7 @@ class Client:
 
 
 class Postgres(System):
-    user = "postgres"  # It refuses to run as root.
+    user = "postgres"  # PostgreSQL refuses to run as root.
     refusals = ("40001", "40P01")  # Serialization failures and deadlocks were rolled back.
     files = ("data/pg_wal/*",)
     log_alarms = ("PANIC:",)

@@ -14,7 +14,7 @@ from threading import Event, Thread
 from hearsay import Node
 from hearsay.harness.systems.bundled import postgres
 
-HELLO = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # A client asks for TLS; every server answers.
+HELLO = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
 
 
 def answers(address: str) -> bool:

@@ -55,7 +55,7 @@ class Client:
             return Ok((numbers(held),))
         steps = call.micro if isinstance(call, Txn) else (call,)
         transaction = self.redis.pipeline(transaction=True)
-        transaction.set("asked", 1)  # A replica refuses this, and with it all the rest.
+        transaction.set("asked", 1)  # This write makes a replica refuse the whole transaction.
         for step in steps:
             match step:
                 case Read(key=key):

@@ -77,7 +77,7 @@ class Way:
             self._task = asyncio.create_task(self._serve())
 
     async def _serve(self) -> None:
-        with suppress(OSError, ValueError):  # It is down, or sends lines that are too long.
+        with suppress(OSError, ValueError):  # The peer is down, or sent too long a line.
             host, _, port = self._address.rpartition(":")
             reader, self._writer = await asyncio.open_connection(host, int(port), limit=LINE_MAX)
             self._writer.writelines(self._waiting)
@@ -121,7 +121,8 @@ class MaelstromHost:
     async def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle a connection from a client or another node: pass each line to the node's stdin."""
         sender = ""
-        with suppress(OSError, ValueError, asyncio.CancelledError):  # It is cancelled at the end.
+        # This task is cancelled when the host shuts down.
+        with suppress(OSError, ValueError, asyncio.CancelledError):
             while line := await reader.readline():
                 if not sender:
                     sender = json.loads(line)["src"]

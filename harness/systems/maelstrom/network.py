@@ -74,7 +74,7 @@ class _Services(socketserver.ThreadingTCPServer):
 
     def __init__(self) -> None:
         super().__init__((LOOPBACK, 0), _Connection)
-        # The services' choices need no seed of the run: they depend on its timing anyway.
+        # A fixed seed will do: the services' choices depend on the run's timing anyway.
         self.services: Final = all_services(random.Random(0))
         self._turn = threading.Lock()
 

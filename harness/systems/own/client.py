@@ -68,7 +68,7 @@ class GuardedClient:
         except Raised as error:
             if error.__cause__ and is_refusal(error.__cause__, self._system.system.refusals):
                 outcome = Failed(error.said)
-                await self._disconnect()  # Nothing may be left of a transaction that was half done.
+                await self._disconnect()  # Disconnect to discard any half-done transaction.
             else:
                 # Omit the line of code for errors of the system, so that calls that failed for the
                 # same reason are counted together.
@@ -92,7 +92,7 @@ class GuardedClient:
             async with asyncio.timeout(CLOSE_MAX_S):
                 await self._system.run(client.close, thread=self._thread)
         except TimeoutError:
-            pass  # A link that is cut may keep it from closing.
+            pass  # A cut link may keep the client from closing.
         except Raised as error:
             if error.is_mistake:
                 self._system.blame(f"close(): {error}")
@@ -105,7 +105,7 @@ class GuardedClient:
                 if isinstance(error.__cause__, Exception) and not error.is_mistake:
                     return Failed(f"no connection: {error.__cause__}".rstrip(": "))
                 raise
-        self._latest = self._client  # It is still needed after a refusal has closed it.
+        self._latest = self._client  # ``asked`` needs the client even after a refusal closes it.
         asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
         answer = await self._system.run(self._client.call, asked, thread=self._thread)
         try:

@@ -60,7 +60,7 @@ def main() -> None:
         program = os.getpid()
         environment[MARK] = f"{options.parent}.{program}"
         _leave_guard(program, options.parent, options.listens)
-        adopt_orphans()  # Only now, so that the guard does not become the program's child.
+        adopt_orphans()  # Done earlier, this would make the guard a child of the program.
         os.dup2(os.memfd_create(f"{MARK}={environment[MARK]}"), 0)
         os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
         os.chdir(options.directory)

@@ -273,7 +273,7 @@ class OwnSystem(Proxied, Damaged):
         if self._files[node].damaged and not member.running:
             if await self._start_or_mend(node):
                 return
-            self._logs.skip(node)  # Logging why it refused to start is no cause for alarm.
+            self._logs.skip(node)  # The node may log why it refused to start; raise no alarm.
         try:
             await self._launch(node)
         except ProcessFailed as failure:

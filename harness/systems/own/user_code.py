@@ -67,7 +67,7 @@ class Raised(Exception):
         super().__init__(f"{self.said} ({place})" if place else self.said)
         self.__cause__ = error
         if isinstance(error, Exception):
-            # A library's own errors, and bytes that cannot be decoded, may come from a bad answer.
+            # Library errors and decoding errors may come from a bad answer, not from a user's bug.
             is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
             self.is_mistake = is_plain and isinstance(error, MISTAKES)
         else:
@@ -207,7 +207,7 @@ class UserLoop:
     def _try(self, work: Callable[[], object]) -> None:
         try:
             work()
-        except BaseException as error:  # noqa: BLE001  A user's task raised SystemExit, perhaps.
+        except BaseException as error:  # noqa: BLE001  A user's task may raise SystemExit.
             traceback.print_exception(error)
 
 
@@ -248,7 +248,8 @@ def logging_to(file: Path) -> Iterator[None]:
     console, handler = logging.lastResort, logging.FileHandler(file, encoding="utf-8", delay=True)
 
     def is_theirs(record: logging.LogRecord) -> bool:
-        if record.name == "asyncio" and console is not None:  # It may report a bug of the harness.
+        # Messages from asyncio stay on the console: they may report a bug in the harness.
+        if record.name == "asyncio" and console is not None:
             console.handle(record)
         return record.name != "asyncio"
 

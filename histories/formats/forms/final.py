@@ -41,7 +41,8 @@ class FinalReads:
             if final or not _has_answered(reading):
                 yield reading
             elif isinstance(reading, Exchange) and isinstance(reading.call, Increment):
-                yield Exchange(reading.call, Ok())  # It counts, but the sum it saw may be stale.
+                # Keep the increment, but drop the sum that it returned, which may be stale.
+                yield Exchange(reading.call, Ok())
             else:
                 yield EARLY
 

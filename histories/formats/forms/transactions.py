@@ -48,7 +48,7 @@ class Transactions:
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del entries, nil_is_absent  # Here a read of nil always found nothing.
+        del entries, nil_is_absent  # In this form, nil always means that the key is absent.
         return self
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> tuple[Reading]:
@@ -146,7 +146,7 @@ class UsualOnLists(
     number: int = -1
     process: Annotated[int, Meta(ge=0, le=PROCESS_MAX)]
     type: Literal["invoke", "ok", "fail", "info"]
-    value: _Steps | None = None  # type: ignore[assignment]  # Only here its steps are structs.
+    value: _Steps | None = None  # type: ignore[assignment]  # Structs instead of plain data.
 
 
 def _usual(asked: _Steps | None, answered: _Steps | None) -> Exchange | None:

@@ -111,7 +111,7 @@ def _structs(compiled: bytes, usual: type[Struct]) -> list[Any]:
     try:
         return msgspec.json.decode(compiled, type=list[usual])  # type: ignore[valid-type]
     except msgspec.ValidationError:
-        pass  # A few do not fit.
+        pass  # Some items do not fit ``usual``, so decode them one by one.
     decoder = msgspec.json.Decoder(usual)
     found: list[Any] = []
     for entry in msgspec.json.decode(compiled, type=list[msgspec.Raw]):
@@ -234,7 +234,7 @@ def _plain(value: Any) -> Data:
         return value  # type: ignore[no-any-return]  # A JSON scalar.
     if "#" in value:
         return _plain(value["#"])
-    return _map(_plain(value[""]))  # type: ignore[arg-type]  # A list becomes a list.
+    return _map(_plain(value[""]))  # type: ignore[arg-type]  # The argument is a list.
 
 
 _COLLECTIONS: Final = frozenset({list, dict})

@@ -77,8 +77,8 @@ def to_json(text: UInt8s, out: UInt8s) -> int:
         The number of bytes of ``out`` that are filled.  ``STRANGE`` (-1) means that the text is
         malformed, or uses syntax that only the slower parser handles.
     """
-    # The kind of the open collection at each depth, and its number of items.  ``keys`` has the
-    # places in ``out`` of the keys of the current entry.
+    # ``opened`` and ``items`` hold the kind and the item count of the open collection at each
+    # depth.  ``keys`` holds the positions in ``out`` of the current entry's keys.
     opened = np.zeros(_DEPTH_MAX + 1, dtype=np.int64)
     items = np.zeros(_DEPTH_MAX + 1, dtype=np.int64)
     keys = np.zeros((_KEYS_MAX, 2), dtype=np.int64)

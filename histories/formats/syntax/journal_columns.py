@@ -185,7 +185,7 @@ class _Tables:
         self.longs = _widened(self.longs, rows)
         self.smalls = _widened(self.smalls, rows)
         self.bytes_ = _widened(self.bytes_, rows)
-        # Only the texts of a line are kept, each with one extra byte (a comma).
+        # ``2 * size`` is enough: only a line's texts are kept, each with one extra byte (a comma).
         self.kept = _widened(self.kept, int(self.state[scanner.BYTES]) + 2 * size)
         texts = int(self.state[scanner.TEXTS]) + size // _LINE_BYTES_MIN * scanner.TEXTS_A_LINE_MAX
         self.ends = _widened(self.ends, texts + scanner.TEXTS_A_LINE_MAX + 1)
@@ -233,7 +233,7 @@ class _Tables:
     def _completed(self, event: Completed) -> None:
         op = event.op
         if (
-            event.node != ""  # There is no column for it.
+            event.node != ""  # The node has no column.
             or not 0 <= op < self.rows
             or self.longs[scanner.PROCESS, op] != event.process
             or self.longs[scanner.ANSWERED_BY, op] != NO_VALUE
@@ -255,7 +255,7 @@ class _Tables:
         self.longs[scanner.ANSWERED_BY, op] = self.events
 
     def _number(self, value: Value) -> int:
-        # A read-only array is another type to numba, which would compile the kernel again.
+        # Copy the bytes: numba would compile the kernel a second time for a read-only array.
         text = np.frombuffer(bytearray(msgspec.json.encode(value)), dtype=np.uint8)
         self.kept = _widened(self.kept, int(self.state[scanner.BYTES]) + text.size + 1)
         return int(

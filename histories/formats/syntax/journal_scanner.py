@@ -119,7 +119,7 @@ _NUMBERS: Final = np.array([FUNCTIONS.index(f) for f in _FIELDS], dtype=np.int64
 
 @njit(cache=True, inline="always")
 def _matches(line: UInt8s, at: int, text: UInt8s) -> bool:
-    # Every line ends in a newline, and ``text`` has none before its end: this stays in the line.
+    # No bounds check is needed: every line ends in a newline, and ``text`` has none before its end.
     for i in range(text.size):
         if line[at + i] != text[i]:
             return False

@@ -280,7 +280,7 @@ class ClientSession:
                     return self._give_up(operation)
                 return self._back_off(operation, self._after(operation.target), now)
             case _:
-                return ()  # Not an answer to this question (law 9).
+                return ()  # The reply has the wrong type or shape for this request (law 9).
 
     def undelivered(self, request: RequestId, now: Nanos) -> tuple[SessionEffect, ...]:
         """Note that a transmission certainly never left, because there was no connection."""

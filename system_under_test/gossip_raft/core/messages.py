@@ -363,7 +363,7 @@ class Status(Struct, frozen=True, kw_only=True):
 
 
 class AckEntries(Struct, frozen=True):
-    """AckEntriesRPC, from leader to gateway: the answer to the request named by ``session``."""
+    """AckEntriesRPC, from a node to a gateway: the answer to the request named by ``session``."""
 
     session: Session
     answer: Results | Lost | Unavailable | NotLeader

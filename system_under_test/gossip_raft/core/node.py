@@ -171,7 +171,7 @@ class Node:
         """
         self._state.disk_is_full = full
 
-    # --- in --------------------------------------------------------------------
+    # --- input -----------------------------------------------------------------
 
     def step(self, message: Message, now: Nanos) -> None:
         """Handle one message. The resulting effects come with the next batch (``Ready``).
@@ -227,7 +227,7 @@ class Node:
         self._writes.applied(entry, answer)
         self._changes.applied(entry)
 
-    # --- out -------------------------------------------------------------------
+    # --- output ----------------------------------------------------------------
 
     def take_ready(self) -> Ready:
         """Return the effects that the host must carry out now; falsy if there are none."""
@@ -352,7 +352,7 @@ class Node:
     def _hear(self, message: Message) -> None:
         """Handle the term and the gossip in a peer's message, regardless of its body."""
         state, rules = self._state, self._state.rules
-        # Terms come first: nothing else may be judged by an old term (D8.4).
+        # Adopt a higher term first, so that the rest is not handled in an outdated term (D8.4).
         seen = rules.highest_term_seen(message)
         if rules.adopts_term(message, seen, state.term):
             steps_down = rules.steps_down(message, leads=state.leads)
@@ -381,7 +381,7 @@ class Node:
 
     def _dispatch(self, message: Message) -> None:
         state, body = self._state, message.body
-        match body:  # The frequent ones come first.
+        match body:  # The most frequent cases come first, for speed.
             case Heartbeat():
                 self._elections.on_heartbeat(message)
                 self._gossip.on_heartbeat(message, body)
@@ -434,6 +434,6 @@ class Node:
                 | Status()
                 | AckEntries()
             ):
-                pass  # Nothing to learn beyond the envelope, or not meant for a node.
+                pass  # These bodies carry no information, or are not meant for a node.
             case _:
                 assert_never(body)

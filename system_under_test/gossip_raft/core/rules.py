@@ -160,7 +160,7 @@ class Rules(ClientRules):
 
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
         """Draw a fresh election timeout, so that split votes do not repeat (Raft 5.2)."""
-        # The same as ``rng.randint``, only faster: it is drawn whenever the leader is heard.
+        # This equals ``rng.randint`` but is faster. It runs whenever we hear from the leader.
         span = longest - shortest + 1
         drawn = rng.getrandbits(span.bit_length())
         while drawn >= span:

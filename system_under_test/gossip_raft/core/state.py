@@ -401,7 +401,7 @@ class NodeState:
         if index > self.committed_known:
             self.committed_known = index
             self.commit_point_at_departure = self.log.position_at(index)
-        # A crash may lose what is not yet on disk, so it must not be acted upon.
+        # Commit only entries that are on our own disk, because a crash may lose the others.
         reached = min(self.committed_known, self.durable.index)
         if reached > self.commit:
             self.commit = reached

@@ -120,7 +120,7 @@ class StateMachine:
     def _execute(self, command: LogCommand) -> Result:
         match command:
             case Raw():
-                return APPLIED  # ``RawLog`` keeps it, for a while.
+                return APPLIED  # It changes no key; ``RawLog`` keeps the newest raw entries.
             case SetMembership():
                 return APPLIED  # It took effect when it was appended.
             case Txn(micro=micro):

@@ -48,7 +48,7 @@ def main() -> ChildExitCode:
 async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     configuration = load_configuration(arguments.configuration)
     node = NodeId(arguments.node)
-    configuration.node_config(node)  # Report a mistake before creating any file.
+    configuration.node_config(node)  # Raise configuration errors before creating any file.
     mutant = None if arguments.bug is None else CATALOGUE[arguments.bug]
     directory = DataDirectory(arguments.data)
     log_to(directory.server_log)
@@ -73,7 +73,7 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
         say_ready(node=node, port=port, pid=os.getpid(), incarnation=incarnation, **metrics)
         code = await server.wait()
     except LiveError as error:
-        # It is printed on stderr, too, but operators' tools read this log.
+        # The error is also printed on stderr, but operators' tools read this log.
         kind = type(error).__name__
         log.critical("cannot run: %s", error, extra={"fields": {"node": node, "kind": kind}})
         raise

@@ -196,7 +196,7 @@ class NodeProcess:
             return Evidence()
         self._conditions.remove(condition)
         ends = isinstance(condition, ReadOnly | FailingSync)
-        self._is_to_end |= ends  # It may still die of the fault.
+        self._is_to_end |= ends  # The node may still exit because of the lifted fault.
         told = await self._suffer(Lift(condition))
         if not told:
             ended = ends and not self.running
@@ -255,7 +255,8 @@ class NodeProcess:
         There is no answer if this fault or an earlier one has killed the node.
         """
         if not self.running:
-            await self._process.ended()  # Report its death, if due, before ``may_end`` changes.
+            # Let an unexpected exit be reported before ``may_end`` changes.
+            await self._process.ended()
         self._process.may_end(may=self._may_end)
         if self.running:
             with contextlib.suppress(ProcessFailed):

@@ -359,7 +359,7 @@ def _require_reachable(file: Path, parts: Mapping[str, str]) -> None:
     hosts = {place: host_of(address) for place, address in parts.items()}
     is_spread = any(host != LOOPBACK for host in hosts.values())
     for place, host in hosts.items():
-        if is_spread and host in (LOOPBACK, "0.0.0.0"):  # noqa: S104  It is refused.
+        if is_spread and host in (LOOPBACK, "0.0.0.0"):  # noqa: S104  Rejected, not bound.
             problem = f"other machines cannot connect to {host}; use the machine's own address"
             raise ConfigurationError(file, f"{place}.address", problem)
 

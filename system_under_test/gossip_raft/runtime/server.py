@@ -107,7 +107,7 @@ class NodeServer:
         )
 
         def make_node(durable: DurableState, now: Nanos) -> Node:
-            # The node makes the new number durable before it sends anything (PROTOCOL D8).
+            # The node makes its new incarnation durable before it sends anything (PROTOCOL D8).
             self._incarnation = durable.hard.incarnation + 1
             return Node(config, durable, rng, now, None if mutant is None else mutant.rules())
 
@@ -253,7 +253,7 @@ class NodeServer:
             return
         try:
             self._host.receive(*arrived)
-        # After half a Ready the node's state is undefined: it must stop, whatever the error was.
+        # A half-executed ``Ready`` leaves the node's state undefined, so any error stops the node.
         except Exception as error:
             self._break_down(error)
             raise
@@ -270,7 +270,7 @@ class NodeServer:
         if self._ended.done():
             return
         log.critical("stopping because of an error: %s", error, exc_info=error)
-        # The host may be amid a Ready: the effects after the failed one must not happen.
+        # The host may be halfway through a ``Ready``, whose remaining effects must not happen.
         self._network.fall_silent()
         self._clock.cancel()
         is_environment = isinstance(error, StorageError)

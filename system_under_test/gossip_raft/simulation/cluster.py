@@ -186,7 +186,7 @@ class SimulatedCluster:
         for life in self.lives.values():
             life.rng.seed(self._rng.getrandbits(64))
 
-    # --- looking ---------------------------------------------------------------------
+    # --- inspection ------------------------------------------------------------------
 
     def statuses(self) -> dict[NodeId, Status]:
         """Return the status of every node that runs and is not paused."""
@@ -452,7 +452,7 @@ class SimulatedCluster:
 
     def _break_connections(self, node: NodeId, clients: Iterable[str]) -> int:
         """Break the connections of ``clients`` to ``node``; return how many had a call pending."""
-        # Clients that hear of it may be closed, which changes ``_clients``: look them all up first.
+        # Look all clients up first: a broken connection may close one, which changes ``_clients``.
         there = [self._clients[name] for name in clients if name in self._clients]
         return sum(client.connection_broke(node) for client in there)
 

@@ -81,7 +81,7 @@ class Life:
             inbox_max=config.inbox_max,
         )
 
-    # --- what comes ------------------------------------------------------------------
+    # --- input and control -----------------------------------------------------------
 
     def start(self) -> None:
         self._do(self.host.start)
@@ -92,7 +92,7 @@ class Life:
         elif self.alive:
             try:
                 self.host.receive(message)
-            except Exception as error:  # noqa: BLE001  As in ``_do``, but without the cost of a call.
+            except Exception as error:  # noqa: BLE001  This is ``_do``, inlined for speed.
                 self._died(error)
 
     def pause(self) -> None:
@@ -130,7 +130,7 @@ class Life:
         """Call ``act``; if it raises, end this life, as an uncaught error would end a process."""
         try:
             act()
-        except Exception as error:  # noqa: BLE001  Whatever the error is, the world goes on.
+        except Exception as error:  # noqa: BLE001  The simulation survives any error of a node.
             self._died(error)
 
     def _died(self, error: Exception) -> None:

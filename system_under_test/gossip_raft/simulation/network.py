@@ -183,7 +183,7 @@ class SimulatedNetwork:
         if not route.is_plain:
             self._send_badly(route, message)
             return
-        # The square keeps most latencies near the base, with a tail.
+        # Squaring the draw (below) keeps most latencies near the base, with a tail of longer ones.
         draw = self._random()
         if draw >= self._usual:
             self._send_strangely(route, message)
@@ -230,7 +230,7 @@ class SimulatedNetwork:
         """Delay, refuse, drop, repeat or reorder ``message``, as ``impairment`` says."""
         now = self._scheduler.now
         later = sum(drawn_latency(slow, self._random) for slow in impairment.slow)
-        if impairment.slow and not route.extra:  # Otherwise it is counted when it is transmitted.
+        if impairment.slow and not route.extra:  # Otherwise ``_transmit`` counts the message.
             route.did["slowed"] += 1
         if impairment.bytes_per_s:
             sending = wire_bytes(message) * 1_000_000_000 // impairment.bytes_per_s

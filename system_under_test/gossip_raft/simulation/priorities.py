@@ -66,7 +66,7 @@ class Priorities:
         ranked: Sequence[Sequence[Delayed]],
     ) -> None:
         self._delay_max_ns = options.delay_max_ns
-        # The highest priority first.
+        # The list is ordered from highest to lowest priority.
         self._ranked = rng.sample(ranked, len(ranked))
         self._usual = [(link, link.base) for links in ranked for link in links]
         self._set_delays()

@@ -345,7 +345,7 @@ def _together(imposed: list[Weather], own: MessageOdds) -> MessageOdds:
     """
     if not imposed:
         return own
-    if len(imposed) == 1:  # Taken as it is, without rounding.
+    if len(imposed) == 1:  # The formula below would add rounding errors.
         (one,) = imposed
         return MessageOdds(loss=one.loss, duplication=one.duplication, straggling=one.straggling)
     return MessageOdds(

@@ -75,7 +75,8 @@ class Timer:
         self._scheduler = scheduler
         self._act = act
         self._due: int = FOREVER
-        # Only the earliest wake-up in the heap counts; when it comes it checks what is due.
+        # This is the time of our earliest wake-up in the scheduler's heap; later ones are ignored.
+        # When it comes, ``_wake`` checks whether the timer is really due.
         self._planned_at: int = FOREVER
 
     def set(self, time: int) -> None:

@@ -80,7 +80,7 @@ class SimulatedDisk:
         self._records: list[Record | None] = []  # ``None`` is a damaged record.
         self._snapshot: Snapshot | None = None
         self._snapshot_is_damaged = False
-        # The state that the records amount to, kept while a node writes them.
+        # These fields hold the result of replaying the records, and are updated as a node writes.
         self._hard = HardState()
         self._log: list[Entry] = []
         self._base = ORIGIN
@@ -193,7 +193,7 @@ class SimulatedDisk:
         state = DurableState(self._hard, tuple(log), base=self._base)
         self._records = list(anew(self._owner, state, name))
 
-    # --- what ends a life ------------------------------------------------------------------
+    # --- crashes and stops -----------------------------------------------------------------
 
     def process_killed(self) -> None:
         """Simulate a kill: the write under way survives whole, in part or not at all."""

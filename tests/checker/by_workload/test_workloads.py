@@ -313,7 +313,7 @@ def test_the_first_read_without_a_lost_element_shows_when_it_was_lost() -> None:
     verdict = judged("set-full", text)
     assert isinstance(verdict, Invalid)
     (lost,) = verdict.anomalies
-    assert lost.evidence == (0, 2, 5)  # Element 1 was added, read, and missed.
+    assert lost.evidence == (0, 2, 5)  # Element 1 was added, then seen, then missing.
 
 
 def test_an_element_may_come_out_twice_where_nobody_promised_otherwise() -> None:
@@ -454,7 +454,7 @@ ENDED_EARLY = {
 
 @pytest.mark.parametrize("name", ENDED_EARLY)
 def test_nothing_is_lost_before_clients_have_looked_for_it(name: str) -> None:
-    # A run that was interrupted has read nothing at its end, when replicas have caught up.
+    # An interrupted run has no final reads, so a missing element may only be a replica's lag.
     checker = question_of(CheckOptions(workload=name)).checkers[0]
     history = parse_history(ENDED_EARLY[name])
     for last_reads_from, expected in ((Nanos(0), True), (Nanos(2), True), (FOREVER, False)):

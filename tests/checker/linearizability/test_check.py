@@ -291,7 +291,7 @@ def test_indices_of_a_part_of_a_run_are_those_of_the_run() -> None:
 
 @pytest.mark.parametrize("value", ["made up", "stale", "from the future"])
 def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: str) -> None:
-    # Five values are written again and again, so that no search reaches the bad answer.
+    # Crashed writes repeat five values so often that no search gets as far as the bad answer.
     shape = Shape(ops=4000, processes=5, values=5, unknown=0.02, failed=0.0)
     ops = list(correct_history(random.Random(4), shape).ops)
     read = next(op for op in ops[3800:] if isinstance(op.call, Read) and isinstance(op.outcome, Ok))
@@ -310,7 +310,7 @@ def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: st
 
 
 def test_hard_keys_in_threads_get_the_same_verdict() -> None:
-    # The order of the anomalies is that of the keys, whichever is done first.
+    # Anomalies are ordered by key, no matter which thread finishes first.
     texts = [
         hard_key(key, writers, first)
         for key, writers, first in (("a", 8, 0), ("b", 7, 100), ("c", 7, 200))

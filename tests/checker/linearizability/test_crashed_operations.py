@@ -92,7 +92,8 @@ def test_a_value_came_once_more_than_it_was_written(writes: int) -> None:
 
 
 def test_writes_are_kept_where_a_compare_and_set_does() -> None:
-    # Otherwise each choice between the two would be one more configuration: 90,000 in all.
+    # If a crashed write or a crashed compare-and-set can explain a read, the search must use the
+    # compare-and-set. Trying both would take 90,000 configurations.
     calls: list[Call] = []
     for value in range(4):
         calls += [Write("x", value), CompareAndSet("x", (value + 1) % 4, value)] * 6

@@ -27,7 +27,7 @@ def code_of(compiled: Callable[[Callable[..., Any]], Any]) -> str:
     """
 
     def covers(better: Int64s, worse: Int64s) -> bool:
-        for at in range(better.size):  # noqa: SIM110  numba knows no generators here
+        for at in range(better.size):  # noqa: SIM110  numba cannot compile all(generator).
             if better[at] & ~worse[at]:
                 return False
         return True

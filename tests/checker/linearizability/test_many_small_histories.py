@@ -67,7 +67,7 @@ def test_the_searches_say_what_the_definition_says(
         shape = SHAPES[number % len(SHAPES)]
         history = random_history(rng, shape, vocabulary, remembered, rng.choice(ERRS))
         expected = is_linearizable(history.ops, remembered)
-        # Depth first, through the events, and both in turn.
+        # The settings select the depth-first search, the breadth-first search, and both in turn.
         for guesses, work in ((4, 1), (0, 1_000_000), (0, 1)):
             monkeypatch.setattr(engine, "GUESSES_PER_OP", guesses)
             monkeypatch.setattr(engine, "WORK", work)

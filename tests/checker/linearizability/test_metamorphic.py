@@ -85,7 +85,7 @@ def test_a_good_history_stays_good(
 def test_a_bad_history_stays_bad(
     name: str, change: Callable[[random.Random, History], History], histories: int
 ) -> None:
-    # Without an unknown call there are fewer explanations; with other processes, just as many.
+    # Neither removing an indeterminate call nor renumbering processes adds a linearization.
     vocabulary = VOCABULARIES[name]
     model: Model[Any] = vocabulary.model(name)
     rng = random.Random(f"{name} {change.__name__}")

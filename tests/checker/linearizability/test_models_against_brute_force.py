@@ -106,7 +106,7 @@ def test_a_closed_part_of_a_good_history_is_good(name: str, histories: int) -> N
 
 @pytest.mark.parametrize("name", VOCABULARIES)
 def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int) -> None:
-    # Without looking ahead, that is the first completion that no order explains.
+    # Without look-ahead, both must stop at the first completion that no order explains.
     vocabulary = VOCABULARIES[name]
     model = vocabulary.model(name)
     rng = random.Random(f"stuck {name}")

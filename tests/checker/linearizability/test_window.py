@@ -62,7 +62,7 @@ def is_linearization_quickly(order: tuple[int, ...], history: History) -> bool:
 
 
 def test_more_than_sixty_four_operations_at_once() -> None:
-    # The bits of such a window need several words.
+    # A bit set of this many open operations needs several 64-bit words.
     ops = [
         op_of(number, number, Write("x", number), Ok(), (number, 10_000)) for number in range(150)
     ]
@@ -137,7 +137,7 @@ def hard_sums() -> History:
         op_of(30 + number, 100, Increment("x", 2), Ok(), (100 + 2 * number, 101 + 2 * number))
         for number in range(10)
     ]
-    # 20, plus distinct powers of three: no such sum is 22.
+    # The counter holds 20 plus a sum of distinct powers of three, which is never 22.
     ops.append(op_of(40, 100, Read("x"), Ok((22,)), (200, 201)))
     return History.of(ops)
 
@@ -167,7 +167,7 @@ def test_a_large_bad_history_is_explained_by_a_small_part(name: str) -> None:
 
 
 def test_no_stretch_of_a_good_history_is_refuted_by_itself(histories: int) -> None:
-    # This must hold for any value at its beginning, whether or not open calls had taken effect.
+    # The stretch may begin with any value, and calls open at its start may have taken effect.
     rng = random.Random(77)
     vocabulary = VOCABULARIES["cas-register"]
     for _ in range(histories):
@@ -214,7 +214,8 @@ def _narrow(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("_narrow")
 def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: int) -> None:
-    # Few configurations lead up to it, and a stretch before it shows that none can continue.
+    # The narrow search gets stuck at an answer with only a few of the possible configurations.
+    # The stretch before that answer then proves that no other configuration explains it.
     rng = random.Random(78)
     shown = 0
     for _ in range(histories // 4):
@@ -234,7 +235,8 @@ def test_a_stretch_shows_the_same_first_answer_as_everything_before(histories: i
 def test_what_a_stretch_shows_is_bad_by_itself_and_small(histories: int) -> None:
     rng = random.Random(79)
     shown = 0
-    for _ in range(max(40, histories // 4)):  # Few show anything.
+    # Try at least 40 histories, because few contain a stretch that proves a violation.
+    for _ in range(max(40, histories // 4)):
         history = wide_and_bad(rng)
         found = search_window(history.ops, MODEL, Budget())
         if not isinstance(found, Stuck) or found.nearby is None:

@@ -133,7 +133,7 @@ def test_a_position_may_be_told_while_more_is_being_written() -> None:
 
 
 def test_a_position_never_held_in_the_stated_term_is_found() -> None:
-    # A gossip record that is merged field by field states what never was (PROTOCOL D8).
+    # Merging gossip records field by field can invent a state that no node had (PROTOCOL D8).
     n0, n1, n2 = healthy()
     n0.append(1)
     n1.copy(n0)

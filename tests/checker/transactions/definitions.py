@@ -53,7 +53,7 @@ def relations(history: History) -> Relations | None:
             for key, places in order.items():
                 written_one, written_other = _last(first, key, places), _last(second, key, places)
                 if written_one is not None and written_other is not None:
-                    # If elements of one stand between those of the other, the two form a cycle.
+                    # If the elements of two transactions interleave, ww edges go both ways.
                     ww[one, other] |= _first(first, key, places) < written_other
                 for seen, _ in _lengths(second, key):
                     wr[one, other] |= written_one is not None and seen == written_one + 1

@@ -185,7 +185,8 @@ def _versions_seen(op: Op, versions: Versions) -> Iterator[list[tuple[str, int]]
         held = [None, *(value for _, value in versions.get(key, ()))]
         if not own:
             yield [(key, at) for at, value in enumerate(held) if value == answer]
-        elif isinstance(answer, tuple):  # Its own elements follow the newest version.
+        elif isinstance(answer, tuple):
+            # The read must see the newest version, followed by the transaction's own appends.
             yield [(key, len(held) - 1)] if (answer[: -len(own)] or None) == held[-1] else []
 
 

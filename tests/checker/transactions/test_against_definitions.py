@@ -35,7 +35,8 @@ def test_registers_are_judged_as_brute_force_judges_them(depth: int) -> None:
 def test_clocks_tell_what_each_transaction_knew(
     monkeypatch: pytest.MonkeyPatch, depth: int
 ) -> None:
-    monkeypatch.setattr(visibility, "CHAINED_FROM", 0)  # Otherwise only large histories use them.
+    # Use vector clocks even for small histories.
+    monkeypatch.setattr(visibility, "CHAINED_FROM", 0)
     monkeypatch.setattr(knowledge, "BLOCK_BYTES", 1)
     counts = against_brute_force(range(200 * depth), lists=False)
     assert all(counts[f"{level}: broken"] > 8 * depth for level in VISIBILITY), counts

@@ -328,7 +328,8 @@ def test_real_time_orders_the_writes_of_different_processes() -> None:
 
 def test_a_register_of_elle_may_hold_what_nobody_wrote() -> None:
     text = REGISTERS["garbage-read"]
-    # Like Elle, whose graph is empty then, we call nothing valid that only reads foreign values.
+    # A history that only reads values that nobody wrote is not valid. Elle agrees, because its
+    # dependency graph is empty.
     assert isinstance(check(parse_history(text), workload="rw-register"), Inconclusive)
     text += "\n1: write x 8 [10, 11]\n0: read x -> 8 [12, 13]"
     assert isinstance(check(parse_history(text), workload="rw-register"), Valid)

@@ -14,7 +14,7 @@ _SVG = "{http://www.w3.org/2000/svg}"
 
 
 def _texts(svg: str) -> list[str]:
-    root = ET.fromstring(svg)  # noqa: S314  We made it.
+    root = ET.fromstring(svg)  # noqa: S314  Hearsay wrote this XML.
     return [text.text or "" for text in root.iter(f"{_SVG}text")]
 
 

@@ -33,7 +33,7 @@ def test_what_is_refuted_has_no_order(model: str, histories: int) -> None:
     for seed in range(2 * histories):
         ops = small_history(random.Random(seed), lists=False, read_back=True).ops
         inferred = infer_from_registers(to_txn_columns(ops, lists=False))
-        if not inferred.problem.any():  # Reads that are wrong by themselves are left out.
+        if not inferred.problem.any():  # Skip histories in which a read is wrong by itself.
             is_refuted = TransactionRefuter(inferred, DEMANDS[model]).refutes(range(len(ops)))
             counts[is_refuted, has_no_order(inferred, model)] += 1
     assert counts.keys() == {(True, True), (False, False)}

@@ -134,7 +134,7 @@ def test_what_came_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
     assert "\x07" not in made
     assert "\u202e" not in made
     cases = junit("small/1", [task(0)], findings(hostile))
-    failure = ET.fromstring(cases).find(".//failure")  # noqa: S314  Our own.
+    failure = ET.fromstring(cases).find(".//failure")  # noqa: S314  Hearsay wrote this XML.
     assert failure is not None
     assert "<script>" in failure.attrib["message"]
 
@@ -142,7 +142,7 @@ def test_what_came_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
 def test_junit_counts_each_task_once_and_passes_only_what_is_valid() -> None:
     tasks = [task(number, live=number == 1) for number in range(5)]
     known = findings(ran(0), failing(1), ran(2, "inconclusive"), ran(3, "environment"))
-    suite = ET.fromstring(junit("small/1", tasks, known))[0]  # noqa: S314  Our own.
+    suite = ET.fromstring(junit("small/1", tasks, known))[0]  # noqa: S314  Hearsay wrote this XML.
     assert {name: suite.attrib[name] for name in ("tests", "failures", "errors", "skipped")} == {
         "tests": "5",
         "failures": "1",

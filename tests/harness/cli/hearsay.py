@@ -47,7 +47,7 @@ def hearsay_here(
     with (
         chdir(cwd or ROOT),
         patch.object(sys, "argv", typed),
-        patch.object(main, "_end", sys.exit),  # The real one ends this process for good.
+        patch.object(main, "_end", sys.exit),  # The real ``_end`` would kill pytest's process.
         patch.object(typer.main, "get_command", _built_once),
         redirect_stdout(io.StringIO()) as stdout,
         redirect_stderr(io.StringIO()) as stderr,

@@ -85,7 +85,7 @@ def test_a_node_is_added_leads_and_another_is_removed(tmp_path: Path, tls: bool)
             assert json.loads(status.stdout)["nodes"]["n2"]["role"] == "leader"
             assert 'gossip_age_seconds{peer="n2"}' in http.get(page).text
             assert 'gossip_age_seconds{peer="n0"}' in http.get(own_page).text
-            # Only the leader answers this, and the gateway's configuration does not name it.
+            # Only the leader can answer this read, and n2 is not in the gateway's configuration.
             eventually(lambda: http.get(f"{gateway}/kv/x").status_code == 200)
             assert http.get(f"{gateway}/status").json()["nodes"]["n2"]["role"] == "leader"
 

@@ -174,7 +174,7 @@ def test_removed_nodes_learners_and_lost_disks_are_told() -> None:
 def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
     bug: str, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # What never settles need not be waited for as long as usual.
+    # These clusters never settle, so a shorter wait saves time.
     monkeypatch.setattr(run, "SETTLE_MAX", Nanos(20 * SECOND))
     for seed in range(40):
         plan = plan_of(seed, CATALOGUE[bug], guided=seed % 2 == 0)

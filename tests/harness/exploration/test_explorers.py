@@ -64,12 +64,13 @@ def test_coverage_tries_near_what_was_new_and_never_just_the_same_again() -> Non
         assert set(plan.config.reseeded) == set(STREAMS)
         assert plan.world.nodes == plan.config.nodes
     distinct = {repr((p.schedule, p.world, structs.replace(p.config, seed=0))) for p in descend}
-    # Two seeds may drop the same fault.
+    # A few plans are equal, because two mutations may drop the same fault.
     assert len(distinct) > 0.97 * len(descend)
 
 
 def test_what_is_exchanged_fits_what_stays() -> None:
-    # Otherwise correct nodes are accused because their entries are too large for any link.
+    # A mutation must keep the nodes' limits in line with the network and clocks. Otherwise
+    # correct nodes would be accused, for example because no link can carry their batches.
     descend = chosen(CoverageSearch(FRESH), range(600), random.Random(0)).values()
     for plan in descend:
         limits = plan.world.network.entries_bytes_max, plan.world.node.get("batch_bytes_max")
@@ -105,7 +106,8 @@ def test_a_stream_that_is_drawn_anew_changes_the_run(run: Simulated, stream: str
 def test_correct_nodes_bear_what_is_chosen_and_a_stored_run_can_be_run_again(
     explorer: type[Explorer], tmp_path: Path, depth: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(CoverageSearch, "generation", 2 * depth)  # Or it would mutate no plan.
+    # The explorer mutates plans only after its first generation, so keep generations short.
+    monkeypatch.setattr(CoverageSearch, "generation", 2 * depth)
 
     def run(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
         return ((trial, simulate(trial.plan)) for trial in trials)

@@ -15,7 +15,7 @@ from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import SECOND, Nanos
 from hearsay.nemesis.fault import kind_of
 
-FIRST = RunOptions(seed=7, faults=("kill", "pause"), time_s=10)  # There is room for one fault.
+FIRST = RunOptions(seed=7, faults=("kill", "pause"), time_s=10)  # 10 s fit one fault.
 ELECTION = {
     "n0": [
         RoleChanged(at=4 * SECOND, role="candidate", term=1),

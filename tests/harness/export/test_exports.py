@@ -41,8 +41,8 @@ class TraceEvent(Struct, forbid_unknown_fields=True):
 
 
 class TraceFile(Struct, forbid_unknown_fields=True):
-    displayTimeUnit: Literal["ms", "ns"]  # noqa: N815  The format's name.
-    traceEvents: list[TraceEvent]  # noqa: N815  The format's name.
+    displayTimeUnit: Literal["ms", "ns"]  # noqa: N815  The format dictates this name.
+    traceEvents: list[TraceEvent]  # noqa: N815  The format dictates this name.
 
 
 @pytest.fixture(scope="module")

@@ -113,7 +113,7 @@ def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -
         for node, at in [("n0", 2), ("n1", 1)]
     }
     traces["n0"].insert(0, RoleChanged(at=1, role="leader", term=1))
-    # Live nodes hand over and stop after the verdict.
+    # In a live run, nodes hand over leadership and stop at the end; those events must not count.
     traces["n1"] += [RoleChanged(4 * SECOND, "leader", 2), Stopped(5 * SECOND, "shut down")]
     stuck = replace(violation("never settles"), nodes=("n0", "n1"))
     assert Surroundings([], traces).explain(stuck).said == "n1 has received no entry since 1.000 s"

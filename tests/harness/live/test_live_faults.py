@@ -166,7 +166,7 @@ async def test_a_crash_right_before_it_is_cancelled_is_no_death(cluster: Watched
     node = NodeId("n1")
     process = cluster.system._processes.nodes[node]
     await process.crash_at(Moment.SEND, 1)
-    while process.running:  # So its end is seen here before anybody has reported it.
+    while process.running:  # Poll, to notice the exit before it is reported as a death.
         await pause(0)
     assert await process.let_live()
     await cluster.system.start(node)
@@ -201,7 +201,7 @@ async def test_clocks_are_wrong_as_told_also_after_a_new_start_and_go_on(cluster
     skewed = await inject(SkewClock(target, 10 * SECOND), system, rng)
     assert await system.clock_off_ns(node) == 13 * SECOND
     await undo(skewed, system)
-    # The clock stands still until it is right.
+    # After the undo, the clock stands still until the skew is gone.
     assert await system.clock_off_ns(node) < 13 * SECOND
     await heal_all(system)
     await inject(DriftClock(target, 1_000_000), system, rng)

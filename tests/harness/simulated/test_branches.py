@@ -33,7 +33,7 @@ def past(simulated: Simulated, until: int = MOMENT) -> list[bytes]:
 
 
 def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
-    for seed in range(2 * depth):  # With other workloads, faults and numbers of nodes.
+    for seed in range(2 * depth):  # Seeds vary the workload, faults and number of nodes.
         plan = draw_plan(seed, {"time_s": 5.0})
         first, one, other = (
             simulate(plan),

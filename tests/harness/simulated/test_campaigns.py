@@ -117,7 +117,7 @@ def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: 
     ids=["plain", "star", "line", "tree"],
 )
 def test_every_topology_survives_bad_weather(node: dict[str, int | str | None], depth: int) -> None:
-    # A star has no chains, so their limit is switched off.
+    # A star rejects ``children_max``, so unset it unless the topology gives its own.
     replace(ATTACKED, node={"children_max": None, **node}).survived(2 * depth)
 
 

@@ -74,7 +74,7 @@ def test_seeds_switch_features_off_as_well_as_on() -> None:
 
 
 def test_every_seed_draws_a_cluster_that_can_do_what_it_is_asked() -> None:
-    # Some clusters must still work hard: with small batches, slow disks and short time-outs.
+    # Some plans must still be demanding, with small batches, slow disks and short time-outs.
     plans = [draw_plan(seed, {}) for seed in range(200)]
     for plan in plans:
         network, entries = plan.world.network, plan.world.node["entries_max"]
@@ -88,7 +88,8 @@ def test_every_seed_draws_a_cluster_that_can_do_what_it_is_asked() -> None:
 
 
 def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_enough_now() -> None:
-    # Replacing a node took until the end, because a cut held that was only to be undone afterwards.
+    # With this seed, replacing a node used to last until the end of the run: a partition blocked
+    # the replacement, and was due to be undone only after it.
     plan = draw_plan(400151, {})
     assert {"replace", "partition"} <= set(plan.config.faults)
     assert plan.config.at_once != 1
@@ -96,8 +97,8 @@ def test_a_run_that_had_hardly_an_answer_while_membership_changes_waited_has_eno
 
 
 def test_every_seed_leaves_its_cluster_time_in_peace() -> None:
-    # Undoing a fault may wait for a change of the membership: then only the time before the first
-    # fault is sure to be peaceful.
+    # Undoing a fault may have to wait for a membership change. In such a plan, only the time
+    # before the first fault is certain to be free of faults.
     waiting = 0
     for seed in range(200):
         plan = draw_plan(seed, {})
@@ -139,12 +140,13 @@ def test_nodes_leave_and_come_back_under_load_and_all_are_voters_in_the_end(dept
         removed += sum("was removed" in detail for detail in began)
         added += sum("was added" in evidence for evidence in ended)
     assert min(removed, added) >= 2 * depth
-    # A few seeds leave the clients hardly an answer, which is inconclusive.
+    # With a few seeds, clients get almost no answers, so the run is inconclusive.
     assert valid >= 0.9 * 5 * depth
 
 
 def test_a_cluster_without_a_majority_never_settles_and_says_who_lacks_what() -> None:
-    # A bug keeps every node from leading: a lack of liveness must not pass for safety.
+    # A bug keeps every node from leading. The run must not pass just because it broke no safety
+    # rule.
     simulated = simulate(draw_plan(1, {"nodes": 3, "time_s": 5.0, "faults": ()}), NOBODY_LEADS)
     (settled,) = (event for event in simulated.events if isinstance(event, Settled))
     assert not settled.settled

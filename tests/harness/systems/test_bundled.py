@@ -56,7 +56,7 @@ def test_a_system_names_what_is_not_installed(
     monkeypatch.setattr(programs, "_PLACES", ())
     with pytest.raises(Raised, match=f"apt install {PACKAGES[name]}") as raised:
         in_time(load_system(name).command, node(tmp_path), seconds=5)
-    # The line is that of the system's file, though this is a part of Hearsay.
+    # The error points to a line of the system's file, even though that file is part of Hearsay.
     assert f"bundled/{name.partition('_')[0]}.py:" in str(raised.value)
 
 

@@ -25,7 +25,7 @@ from tests.checker.verdicts import valid
 from tests.harness.run.test_index import judge, stored
 
 HOSTILE = "<script>alert(1)</script><img src=x onerror=alert(2)>\x00\u202e'\""
-SECRET = "-----BEGIN PRIVATE KEY-----"  # noqa: S105  Nobody's.
+SECRET = "-----BEGIN PRIVATE KEY-----"  # noqa: S105  Not a real key.
 
 
 class Client:

@@ -104,7 +104,7 @@ async def test_a_narrow_link_passes_so_many_bytes_a_second_of_all_connections(
         near.send(data)
     for _, far in pairs:
         await far.hears(data)
-    # 300,000 bytes take 0.3 s, and on a busy machine any time longer.
+    # 300,000 bytes take 0.3 s. There is no upper bound, because the machine may be busy.
     assert loop.time() - began >= 0.28
     back = random.Random(8).randbytes(1_000_000)
     pairs[0][1].send(back)

@@ -147,7 +147,8 @@ def test_headers_are_written_so_that_they_can_be_left_out(headers: list[Header])
     decoder = Decoder(2**20)
     assert decoder.decode(encode(headers), raw=True) == headers
     with pytest.raises(InvalidTableIndexError):
-        decoder.decode(b"\xbe")  # The first entry that a decoder would have added to its table.
+        # Index 62 is the first entry of HPACK's dynamic table, which must still be empty.
+        decoder.decode(b"\xbe")
 
 
 def test_streams_are_numbered_anew_behind_one_that_was_dropped() -> None:

@@ -87,9 +87,8 @@ def test_a_process_that_has_ended_has_no_tree_and_its_number_is_not_signalled() 
         tree.kill(parent.pid)
         assert tree.living(parent.pid) == ()
         assert tree.stop(parent.pid) == ()
-    tree.send(
-        [TreeProcess(os.getpid(), started=0)], signal.SIGKILL
-    )  # As if the number were reused.
+    # The start time does not match, as if the PID had been reused, so no signal may be sent.
+    tree.send([TreeProcess(os.getpid(), started=0)], signal.SIGKILL)
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may signal everybody")

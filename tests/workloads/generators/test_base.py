@@ -202,7 +202,7 @@ def test_a_time_limit_ends_a_wait() -> None:
 def test_the_mean_rate_of_stagger_is_the_one_asked_for(interval: int, seed: int) -> None:
     staggered = Stagger(Nanos(interval), Draws(seed), READS)
     done = run(TimeLimit(Nanos(1_000 * interval), staggered), takes(interval // 10))
-    # The gaps are uniform, so 100 calls are five standard deviations over 1,000 intervals.
+    # With 1,000 uniform gaps, a tolerance of 100 calls is about five standard deviations.
     assert 900 <= len(done) <= 1100
     gaps = [b.invoked - a.invoked for a, b in pairwise(done)]
     assert max(gaps) <= 2 * interval

@@ -356,7 +356,7 @@ def advance(mode: int, guess: Guess, tried: Tried, until: int) -> int:
         place = _place(tried, tried.scratch)
         if not tried.places[place] and scalars[POOL] == tried.pool.shape[0]:
             return FULL
-        if scalars[DEPTH]:  # Nothing is missing, so this choice need not be retried.
+        if scalars[DEPTH]:  # The kernel lacked neither steps nor memory: no retry is needed.
             tried.choice[scalars[DEPTH] - 1] += 1
         if not tried.places[place]:
             _enter(tried, place, deadline)

@@ -122,7 +122,7 @@ def encode(
     rows = np.flatnonzero(columns.outcome != _FAILED)
     exact: type = type(model)
     apart = apart and exact is SetModel and not (columns.f[rows] == _READ).any()
-    # It makes no difference who holds a mutex, nor which element is judged by itself.
+    # Ignore the argument if it only names a mutex's owner, or an element that is judged by itself.
     kind, first = _kinds(columns, rows, ops, by_argument=not apart and exact is not Mutex)
     examples = _taken(ops, rows[first])
     answered = [(op.call, answer_of(op)) for op in examples]
@@ -187,7 +187,7 @@ def _asked(examples: Sequence[Op], columns: Columns) -> Int32s:
     ``examples`` has one op for each distinct pair of call and answer. The numbers only serve to
     match indeterminate ops with answered ones, so a history without any just gets 0, 1, 2, ...
     """
-    if not (columns.outcome > _FAILED).any():  # Only indeterminate operations are compared by it.
+    if not (columns.outcome > _FAILED).any():  # No operation is indeterminate.
         return np.arange(len(examples), dtype=np.int32)
     asked: dict[Hashable, int] = {}
     return np.array([asked.setdefault(_asks(op.call), len(asked)) for op in examples], np.int32)
@@ -249,7 +249,7 @@ def _numbered(codes: Int64s) -> tuple[Int32s, Int64s]:
     size = 16
     while size < 2 * codes.size:
         size *= 2
-    places = np.full(size, -1, dtype=np.int32)  # A hash table with the numbers.
+    places = np.full(size, -1, dtype=np.int32)  # A hash table from codes to their new numbers.
     numbers = np.empty(codes.size, dtype=np.int32)
     first = np.empty(codes.size, dtype=np.int64)
     count = 0

@@ -143,7 +143,7 @@ def _decide_each(
     undecided: Undecided | None = None
     of_op = part.astype(np.int64)
     count = int(of_op.max(initial=0)) + 1
-    # An indeterminate op would stay open during later objects.  Its object goes last, and alone.
+    # An indeterminate op would overlap all later objects, so its object is judged last, and alone.
     of_op[np.isin(of_op, of_op[operations.completed == FOREVER])] += count
     pending = [np.argsort(of_op, kind="stable")] if of_op.size else []
     while pending:
@@ -190,7 +190,7 @@ def decide_from_any_value(
     layout = lay_out(part, look_ahead=look_ahead)
     budget = replace(budget, states_max=min(budget.states_max, _NEARBY_STATES_MAX))
     needed = np.unique(part.need[part.kind])
-    # The last number stands for all values that nobody needs.
+    # ``part.values`` stands for every value that no op needs to see.
     initial = [*needed[needed >= 0].tolist(), part.values]
     run = _Run(layout, part.mode, initial, budget, None, traced=False)
     run.already(layout.problem.slot[part.early[layout.rows]].tolist())

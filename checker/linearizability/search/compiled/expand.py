@@ -109,8 +109,8 @@ def _is_dead(problem: Problem, window: Window, row: Int64s, left: int) -> bool:
     ``left`` is that value. The result is true if some op still has to see it, and no op can write
     it again before that op completes (rule 8 in ``kernel.py``).
     """
-    # ``in_time <= installed`` means that no further installer of the value is invoked before the op
-    # returns, so the op depends on those invoked so far.
+    # ``in_time <= installed`` means that no further write of the value is invoked before the op
+    # returns, so the op depends on the writes invoked so far.
     installed = window.installed[left]
     to_come = problem.needer_from[left] + window.needed[left]
     wanted = to_come < problem.needer_from[left + 1] and problem.least_in_time[to_come] <= installed

@@ -88,8 +88,8 @@ def _open(mode: int, problem: Problem, window: Window, op: int) -> None:
     if problem.observer[op]:
         window.masks[OBSERVERS, word] |= bit
         return
-    # Rule 6 swaps two ops of one kind.  It must not if the one that would come earlier has to
-    # follow an op of its process, or if the one that would come later has to be followed by one.
+    # Rule 6 swaps two ops of one kind.  The swap must not break process order: the op that moves
+    # earlier must have no predecessor (``after``), and the other no successor (``followed``).
     for other in range(window.slot_op.size):
         rival = window.slot_op[other]
         if rival < 0 or rival == op or problem.kind[rival] != problem.kind[op]:
@@ -222,7 +222,8 @@ def _seed(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     row = memory.scratch[0]
     while scalars[SEEDED] < scalars[ROWS]:
         copy(row, memory.frontier[scalars[SEEDED]])
-        # The bit of an op that every row will have linearized is cleared, as its slot is reused.
+        # Clear the bit of the returning op: every surviving row has linearized it, and its slot
+        # will be reused.
         flag = GOAL if is_linearized(problem, window, op, row) else PASSED
         if flag == GOAL:
             row[1 + (slot >> 6)] &= ~bit_of(slot)
@@ -268,9 +269,9 @@ def _linearize(
     while scalars[EXPANDED] < scalars[POOL]:
         at = scalars[EXPANDED]
         if memory.pool_flag[at] == PASSED:
-            # Enough rows were found, or too many tried: the rest is dropped.
+            # Drop the remaining rows once enough were found, or too many were tried.
             if width and (scalars[GOALS] >= width or at >= 64 * width):
-                if not scalars[TRUNCATED]:  # The engine remembers the frontier, and enters again.
+                if not scalars[TRUNCATED]:  # The engine saves the frontier, then calls again.
                     return TRUNCATING
                 break
             if scalars[EXPLORED] >= limit:

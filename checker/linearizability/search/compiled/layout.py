@@ -239,7 +239,7 @@ def _matters_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) ->
     if part.mode != REGISTER:
         return np.full(part.kind.size, _NEVER, dtype=np.int32)
     until = _seen_until(part, invoked_at, returned_at)
-    # An op that puts nothing has ``ANY``, -1, and so gets the last entry, which is -1: never.
+    # An op that writes nothing has ``put == ANY`` (-1), so it gets the last entry, -1: never.
     return until[part.put[part.kind]]
 
 
@@ -351,7 +351,7 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
     until = np.full(part.values + 1, -1, dtype=np.int32)
     answered = (returned_at != _NEVER) & (need != ANY)
     np.maximum.at(until, need[answered], returned_at[answered])
-    # Latest first: a chain of compare-and-sets is then mostly followed in one pass.
+    # Go from latest to earliest, so that one pass usually follows a whole compare-and-set chain.
     links = np.flatnonzero((returned_at == _NEVER) & (need != ANY) & (put != ANY))[::-1]
     changes = [(int(invoked_at[op]), int(need[op]), int(put[op])) for op in links]
     latest: list[int] = until.tolist()

@@ -156,9 +156,9 @@ def _short(
     """
     began: list[int] = operations.invoked[bringers].tolist()
     ended: list[int] = np.sort(operations.completed[bringers]).tolist()
-    # Each appearance from ``start`` to ``at`` needs its own installer.  The candidates are the
-    # installers that began before the end, minus those that finished before the beginning.
-    # ``best`` belongs to the start with the largest shortfall.
+    # Each appearance from ``start`` to ``at`` needs its own write.  The candidates are the writes
+    # that began before that period ended, minus those that ended before it began.  ``start`` is
+    # chosen for the largest shortfall, and ``best`` is its value of ``over - at``.
     best, start = _BEFORE_ALL, 0
     for at, (other, seer) in enumerate(times):
         over = 0 if other == NOBODY else bisect_left(ended, int(operations.invoked[other]))

@@ -254,7 +254,7 @@ RETURNED: Final = 12  # Operations that have returned.
 KNOWN: Final = 13  # Steps of the model in the table.
 OTHERWISE: Final = 14  # The state after steps that are not in the table, or ASK.
 DEPTH: Final = 15  # Rows on the path of the depth-first search.
-DEADLINE: Final = 16  # The latest deadline of all its rows.
+DEADLINE: Final = 16  # The latest deadline that the depth-first search has reached.
 SCALARS: Final = 17
 """The length of the arrays ``Memory.scalars`` and ``Tried.scalars``."""
 

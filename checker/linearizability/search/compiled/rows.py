@@ -151,8 +151,8 @@ def _makes_up(window: Window, better: Int64s, worse: Int64s, words: int) -> bool
     ``worse`` has one "cas 1 to 5" left, ``better`` needs one too, or else a spare "write 5" (rule 9
     in ``kernel.py``).
     """
-    # For each lane of writes: how many more ``better`` has left than ``worse``, less those that
-    # must stand for other operations that install the same value.
+    # ``slack`` counts, per lane of writes, how many more ``better`` has left than ``worse``, minus
+    # the writes that must stand in for a compare-and-set to the same value.
     slack = window.slack
     for lane in range(slack.size):
         slack[lane] = 0

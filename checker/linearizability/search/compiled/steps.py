@@ -37,7 +37,7 @@ def with_steps(memory: _Table, kinds: int, step: Step) -> _Table:
     """
     scalars = memory.scalars
     count = int(scalars[MISSES])
-    # Usually one step is missing, and ``unique`` takes longer than that step.
+    # Usually only one step is missing, and ``np.unique`` would cost more than computing it.
     keys = memory.misses[:1].copy() if count == 1 else np.unique(memory.misses[:count])
     values = np.fromiter(
         (step(int(key) // kinds, int(key) % kinds) for key in keys), np.int64, keys.size

@@ -107,7 +107,7 @@ class Damaged:
         if not did.effect:
             return did
         self._refusals[node] = ""
-        await pause(STEADY_S)  # It may still be ending, because a write has failed.
+        await pause(STEADY_S)  # The node may still be exiting because a write failed.
         del self._refusals[node]
         ended = "" if self._runs(node) else f"; {node} had exited by then"
         return Evidence(did.words + ended, effect=True)

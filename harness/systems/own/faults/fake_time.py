@@ -62,7 +62,7 @@ def who_is_deaf(root: int, library: str) -> str | None:
             if why is None and library.encode() not in (process / "maps").read_bytes():
                 why = f"runs without {library}, because its parent process removed LD_PRELOAD"
         except OSError:
-            continue  # It has ended.
+            continue  # The process has ended.
         if why is not None:
             return f"{name} {why}"
     return None

@@ -1,9 +1,9 @@
-/* Let a program find its disk full.
+/* Make a program's disk appear full.
 
-   Hearsay preloads this library into the processes of a node.  The disk is full as long as the file
-   exists that HEARSAY_FULL names.  Then each call that would make a file longer fails with ENOSPC,
-   if the file is below the directory HEARSAY_DISK.  Each such call adds a byte to the file that
-   HEARSAY_FULL names: its size tells Hearsay how many calls were refused. */
+   Hearsay preloads this library into the processes of a node.  HEARSAY_FULL names a marker file,
+   and the disk is full while that file exists.  Then each call that would extend a file below the
+   directory HEARSAY_DISK fails with ENOSPC.  Each refused call appends a byte to the marker file,
+   so its size tells Hearsay how many calls were refused. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -35,12 +35,12 @@ static bool is_on_disk(int file) {
 }
 
 /* Return whether the disk is full and `file` would need more room for `count` bytes at `offset`, or
-   at its current position if that is -1.  If so, count the call and set errno. */
+   at its current position if `offset` is -1.  If so, count the call and set errno. */
 static bool refuses(int file, off_t offset, size_t count) {
     const int before = errno;
     struct stat now;
     bool refused = false;
-    /* What a program prints goes to its log, which Hearsay reads. */
+    /* Never refuse stdout or stderr: they go to the node's log, which Hearsay reads. */
     const int full = file <= STDERR_FILENO
                          ? -1
                          : syscall(SYS_openat, AT_FDCWD, full_path, O_WRONLY | O_APPEND | O_CLOEXEC);

@@ -33,7 +33,7 @@ class FullDisk:
     def fill(self) -> None:
         self._held += 1
         self._file.touch()
-        self._file.chmod(0o666)  # Any user may run the node.
+        self._file.chmod(0o666)  # The node appends to this file, and may run as any user.
 
     def free(self) -> Evidence:
         """Undo one ``fill``, if any; report how many system calls failed for lack of room."""

@@ -2,10 +2,10 @@
 
    Hearsay preloads this library into the processes of a node.  After each fsync or fdatasync that
    succeeds, it appends a record to the file that HEARSAY_SYNCS names: the device and the inode of
-   the synced file, and its size before the call.  What was written before the call is safe then.
+   the synced file, and its size before the call.  The file is durable up to that size.
 
-   A program can sync in other ways, which do not tell of one file up to which size.  A record of
-   zeros says that it has done so: then nobody knows what would be lost. */
+   Other ways to sync (sync, syncfs, msync, O_SYNC) do not reveal which file is durable up to which
+   size.  They append a record of zeros, which means that Hearsay cannot know what would be lost. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -31,11 +31,11 @@ __attribute__((constructor)) static void remember_log(void) {
 static void record(uint64_t device, uint64_t inode, uint64_t size) {
     const uint64_t fields[] = {device, inode, size};
     const int before = errno;
-    /* Opened each time, because some programs close all descriptors that they do not know. */
+    /* Open the log each time, because some programs close all descriptors that they do not know. */
     const int log = syscall(SYS_openat, AT_FDCWD, log_path, O_WRONLY | O_APPEND | O_CLOEXEC);
     if (log < 0 || write(log, fields, sizeof fields) != sizeof fields) {
         fprintf(stderr, "hearsay: a sync cannot be recorded in %s: %m\n", log_path);
-        abort(); /* Without the record, synced data would be lost. */
+        abort(); /* Without the record, Hearsay would discard data that was synced. */
     }
     close(log);
     errno = before;
@@ -80,7 +80,7 @@ int msync(void *start, size_t length, int flags) {
         va_start(more, flags);                                                                     \
         const mode_t mode = __OPEN_NEEDS_MODE(flags) ? va_arg(more, mode_t) : 0;                   \
         va_end(more);                                                                              \
-        if (flags & O_DSYNC) /* O_SYNC contains it. */                                             \
+        if (flags & O_DSYNC) /* O_SYNC includes this bit. */                                       \
             synced_otherwise();                                                                    \
         return NEXT(function) arguments;                                                           \
     }

@@ -18,7 +18,7 @@ def is_refusal(error: BaseException, refusals: Iterable[Refusal]) -> bool:
     if isinstance(error, classes):
         return True
     codes = {str(one) for one in listed if not isinstance(one, type)}
-    # The code of an operating system's error says nothing about the call: 104 is a lost connection.
+    # Never match an errno: it does not tell whether the call was executed (104: connection reset).
     return not isinstance(error, OSError) and not codes.isdisjoint(_codes_of(error))
 
 

@@ -68,7 +68,7 @@ class Gossip:
         self._order_members()
         state.when_membership_changes.append(self._meet_peers)
 
-    # --- in --------------------------------------------------------------------
+    # --- receiving -------------------------------------------------------------
 
     def has_room_for(self, stranger: NodeId) -> bool:
         """Return whether we can keep track of ``stranger``, a node that is not a member.
@@ -169,7 +169,7 @@ class Gossip:
                 self.news += 1
                 return
 
-    # --- out -------------------------------------------------------------------
+    # --- sending ---------------------------------------------------------------
 
     def tick(self, silent: tuple[NodeId, ...]) -> None:
         """Send the heartbeats that are due: to a few random peers, and to all of ``silent``.
@@ -297,7 +297,7 @@ class Gossip:
         """Return our gossip records of all members and of ourselves, in membership order."""
         return tuple(filter(None, map(self.records.get, self._members)))
 
-    # --- questions -------------------------------------------------------------
+    # --- queries ---------------------------------------------------------------
 
     def hears(self, node: NodeId) -> bool:
         """Return whether we received a message from ``node`` during the last election timeout."""
@@ -339,7 +339,7 @@ class Gossip:
             node = record.source
             if node == self._state.id:
                 return True
-        return False  # The others pull in a circle.
+        return False  # The chain of sync sources is a cycle that does not include us.
 
     def best_prepared(self) -> NodeId | None:
         """Return the other voter with the most up-to-date log, or ``None`` if there is none.
@@ -360,7 +360,7 @@ class Gossip:
     def _meet_peers(self) -> None:
         before, self.peers = self.peers, frozenset(self._state.peers)
         for joined in self.peers - before:
-            # It may reuse the name of a node that left, and its counters start over.
+            # A new member may reuse the name of one that left, with counters that start over.
             self._forget_record(joined)
             self.suspicion.note(joined)
         self._order_members()

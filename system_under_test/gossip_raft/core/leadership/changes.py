@@ -121,7 +121,7 @@ class Changes:
         if state.leads and removed and entry.index == state.memberships.since:
             successor = self._gossip.best_prepared()
             if successor is not None:
-                # This saves the others an election timeout.
+                # Hand over, so that the others need not wait for an election timeout.
                 state.outbox.ask(successor, TimeoutNow(state.term))
             state.become(Role.FOLLOWER, leader=None)
 

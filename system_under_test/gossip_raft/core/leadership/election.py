@@ -164,7 +164,7 @@ class Elections:
                 self._begin_election()
             return
         state.become(Role.LEADER, leader=state.id)
-        # Nothing older can be committed before an entry of this term is (Raft 8).
+        # Entries of earlier terms commit only with one of this term, so append a no-op (Raft 8).
         state.propose(session=None, commands=())
         self._gossip.broadcast()
 

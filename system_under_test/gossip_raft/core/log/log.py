@@ -215,7 +215,7 @@ def bytes_of_commands(commands: tuple[LogCommand, ...]) -> int:
 
 
 def _bytes_of_command(command: LogCommand | Get) -> int:
-    match command:  # The frequent ones come first.
+    match command:  # The most frequent cases come first, for speed.
         case (
             Put(key=key, value=value)
             | Append(key=key, element=value)

@@ -166,7 +166,7 @@ class Puller:
             self._report = False
             # A lost report must not stall the commit point forever (D6).
             self._report_due = Nanos(state.now + state.config.election_timeout_min_ns // 2)
-            if self._pull is not None:  # Otherwise the next pull brings the records.
+            if self._pull is not None:  # Otherwise the next pull carries our gossip records.
                 state.outbox.ask(self.source, UpdatePosition())
         if self._pull is None and not state.disk_is_full:
             self._ask(self.source)
@@ -267,7 +267,7 @@ class Puller:
         if state.rules.installs_snapshot(too_old.snapshot, state.committed_known):
             self._want(source, too_old.snapshot)
         else:
-            self._deny(source)  # It has nothing that we lack.
+            self._deny(source)  # The source has nothing that we lack.
 
     def on_snapshot_chunk(self, message: Message, chunk: SnapshotChunk) -> None:
         state, source = self._state, NodeId(message.source)
@@ -275,7 +275,7 @@ class Puller:
         if not self._may_pull or not (is_awaited or self._transfer.meets(chunk)):
             return
         if not state.rules.installs_snapshot(chunk.position, state.committed_known):
-            if is_awaited:  # Otherwise the chunk is only late.
+            if is_awaited:  # Otherwise the chunk is just late, and the source is not at fault.
                 self._deny(source)
             return
         if not self._transfer.add(chunk):
@@ -389,7 +389,7 @@ class Puller:
 
     def _is_out_of_place(self, leader: NodeId, source: NodeId) -> bool:
         state = self._state
-        # A node that falls silent makes no news; the next tick notices it.
+        # ``ticked`` is in this cache key because ``news`` does not change when a node falls silent.
         known = (self._gossip.news, state.ticked, state.log.last, leader, source)
         if known == self._placed:
             return False
@@ -445,7 +445,7 @@ class Source:
 
     def on_pull(self, message: Message, asked: PullEntries) -> None:
         """Hold a pull until we have something new to send. It replaces the sender's older pull."""
-        wait = min(asked.wait, self._state.config.pull_wait_ns)  # Our own limit holds, too.
+        wait = min(asked.wait, self._state.config.pull_wait_ns)  # Cap the sender's wait.
         deadline = Nanos(self._state.now + wait)
         matched = asked.last == self._state.log.last
         held = HeldPull(message.request, asked, message.term, deadline, matched)

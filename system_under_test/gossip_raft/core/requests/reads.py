@@ -100,7 +100,7 @@ class Reads:
         if not state.leads or not state.rules.is_confirmation(message, state.term):
             return
         if message.source not in self._gossip.peers:
-            return  # It is a stranger, which counts in no quorum.
+            return  # The sender is not a member, so it counts in no quorum.
         peer = NodeId(message.source)
         record = self._gossip.records.get(peer)
         if record is not None and state.rules.is_out_of_quorums(record):

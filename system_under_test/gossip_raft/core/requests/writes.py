@@ -214,8 +214,8 @@ class Writes:
 
 
 def _stale(session: Session, newest: int) -> Lost:
-    # Not ``Unavailable``, which would claim that it never took effect. It may have, before the
-    # client went on, and only the answer to the newest request is kept.
+    # ``Unavailable`` would claim that the request never took effect. It may have, before the client
+    # sent a newer one; we cannot tell, because only the answer to the newest request is kept.
     return Lost(
         f"request {session.sequence} is outdated: {session.client} has already sent request"
         f" {newest}"

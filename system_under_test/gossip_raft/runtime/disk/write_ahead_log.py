@@ -107,7 +107,7 @@ def _records(data: bytes) -> Iterator[tuple[int, Record | None]]:
             yield offset, None
             following = _next_valid(data, offset + 1)
             if following is not None:
-                yield following, Sealed()  # Only that it is sound matters, not what it says.
+                yield following, Sealed()  # A placeholder: the content does not matter.
             return
         try:
             yield offset, _decode(wire.Record.FromString(payload))

@@ -252,7 +252,7 @@ class GatewayService:
             if not isinstance(page, LogEntries):
                 return None
             if page.compacted.index >= first:
-                texts.clear()  # The next entries are compacted: start over, without a gap.
+                texts.clear()  # The next entries were compacted: start over, to avoid a gap.
                 before = page.compacted.commands
             for entry in page.entries:
                 texts += [command.json for command in entry.commands if isinstance(command, Raw)]

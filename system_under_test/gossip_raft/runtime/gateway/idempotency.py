@@ -69,7 +69,7 @@ class IdempotentRequests:
             task = asyncio.ensure_future(self._run(client, request))
             self._under_way[key] = task
             task.add_done_callback(lambda _: self._under_way.pop(key))
-        # A client that hangs up must not cancel the request for the others.
+        # A client that hangs up must not cancel the request for others with the same key.
         ending = await asyncio.shield(task)
         if seen is None and isinstance(ending, CallAnswered) and isinstance(ending.reply, Results):
             executed = await self._commands_at(ending.reply.position)

@@ -64,7 +64,7 @@ def make_certificates(
                 f"a node with certificates cannot be named {name!r}: the name is reserved, "
                 f"or longer than {_COMMON_NAME_MAX} characters"
             )
-    # A machine may be named like a node, but only that node's certificate may have the name.
+    # Leave out hosts that are named like a node: only that node's certificate may have its name.
     shared = sorted({LOOPBACK, *hosts} - {name.lower() for name in names})
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -118,7 +118,7 @@ def _node_certificate(
     authority, authority_key = _authority(directory, now)
     key = ec.generate_private_key(ec.SECP256R1())
     names = x509.SubjectAlternativeName([x509.DNSName(name), *map(_host_name, hosts)])
-    # Both purposes, because a node is a client and a server.
+    # A node is both a TLS client and a TLS server.
     purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     certificate = (
         _builder(_name(name), authority.subject, key, authority_key, now)
@@ -184,7 +184,7 @@ def _write(
 ) -> None:
     """Write the key before the certificate, so that a certificate never exists without its key."""
     file = key_file(directory, name)
-    file.unlink(missing_ok=True)  # An interrupted start may have left it without a certificate.
+    file.unlink(missing_ok=True)  # An interrupted start may have left a key but no certificate.
     text = key.private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,

@@ -114,7 +114,8 @@ class Connections:
             raise CodecError(problem)
         peer = self._peer(message.target)
         try:
-            # Connect for at most half the timeout, so the caller learns in time that nothing left.
+            # Spend at most half the timeout on connecting, so that the caller learns in time that
+            # the request was never sent.
             async with asyncio.timeout(min(CONNECT_TIMEOUT_S, timeout_s / 2)):
                 connected = await peer.connected()
         except TimeoutError:

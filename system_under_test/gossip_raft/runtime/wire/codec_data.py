@@ -80,8 +80,8 @@ def unset(holder: Wire) -> CodecError:
 # --- encoding --------------------------------------------------------------------
 
 
-# Functions for frequent messages fill them in place, because protobuf serializes and parses
-# again each part that is given to a constructor.
+# The ``fill_*`` functions write frequent messages in place. This is faster than a constructor,
+# for which protobuf serializes each submessage and parses it again.
 
 
 def fill_scalar(into: wire.Scalar, scalar: Scalar) -> None:

@@ -77,7 +77,7 @@ class Batcher(Generic[Item]):
             self._sending = None
 
 
-# --- who asks ------------------------------------------------------------------------
+# --- the client's end ----------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +171,7 @@ class Asker:
         return None if asked.reply.done() else asked.reply
 
 
-# --- who answers ---------------------------------------------------------------------
+# --- the server's end ----------------------------------------------------------------
 
 Begin: TypeAlias = Callable[[str, bytes, str, Respond], Call]
 """A callback that starts to serve a call, given (method name, request, caller, ``Respond``)."""

@@ -180,7 +180,7 @@ class GrpcNetwork:
         return is_allowed(address, has_tls=self._security is not None)
 
     def _peer(self, address: str, target: str) -> Peer:
-        # The key has the name, too, because a client may give the address of a peer as its own.
+        # The cache key includes the name, because a client may give a peer's address as its own.
         name = target if self._is_node(target) else CLIENTS
         peer = self._peers.get((address, name))
         if peer is None:

@@ -48,7 +48,7 @@ CHANNEL_OPTIONS: Final = (
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.enable_http_proxy", 0),
     ("grpc.service_config_disable_resolution", 1),
-    # The protocol itself repeats calls, and a client session relies on gRPC not doing so.
+    # The protocol does its own retries, and client sessions rely on gRPC never retrying.
     ("grpc.enable_retries", 0),
     # Reconnect soon after a partition heals. The minimum is also how long one attempt to
     # connect may hang in a link that drops everything.

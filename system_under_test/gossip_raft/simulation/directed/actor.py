@@ -71,7 +71,7 @@ class Actor:
         self._life = 0
         self._writing: tuple[Persist, Callable[[], None]] | None = None
 
-    # --- what transcripts do ---------------------------------------------------
+    # --- actions for transcripts -----------------------------------------------
 
     @property
     def alive(self) -> bool:

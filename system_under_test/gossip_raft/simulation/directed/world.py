@@ -463,7 +463,7 @@ class DirectedWorld:
         self._lines.clear()
         self._do_status([])
 
-    # --- looking ---------------------------------------------------------------
+    # --- inspection ------------------------------------------------------------
 
     def _do_claim(self, words: list[str]) -> None:
         broken = broken_claim(words, self)

@@ -299,7 +299,7 @@ def test_no_such_run_exits_2(tmp_path: Path) -> None:
         (("sequential",), 0),
         (("regular",), 1),
         (("safe",), 1),
-        (("monotonic-reads",), 3),  # Its process reads only once.
+        (("monotonic-reads",), 3),  # Inconclusive: the process reads only once.
         (("bounded-staleness",), 1),
         (("bounded-staleness", "--staleness-max", "0.01"), 0),
         (("eventual",), 2),

@@ -165,7 +165,7 @@ def test_live_and_simulated_runs_end_in_one_summary(tmp_path: Path) -> None:
     assert isinstance(groups, list)
     assert groups[0]["story"]
     assert (tmp_path / "runs" / groups[0]["shrunk_run"] / "report.html").is_file()
-    suite = ET.parse(page.with_name("junit.xml")).getroot()[0]  # noqa: S314  Our own.
+    suite = ET.parse(page.with_name("junit.xml")).getroot()[0]  # noqa: S314  Trusted XML.
     assert (suite.attrib["tests"], suite.attrib["failures"]) == ("5", "2")
     kept = search_runs(tmp_path / "runs")
     assert len(kept) == 6, "all five, and one that was shrunk"

@@ -43,7 +43,7 @@ VALID: Final = JudgedSeed(
 
 @pytest.mark.deep
 def test_who_breaks_it_off_twice_is_told_what_was_judged_all_the_same(tmp_path: Path) -> None:
-    # This happens when somebody stops a whole group of processes.
+    # SIGINT can arrive twice when somebody interrupts the whole process group.
     process = subprocess.Popen(
         command(
             "simulate",

@@ -16,7 +16,7 @@ def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Pat
     path = tmp_path / "minority-commit.json"
     write_regression(path, msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=()))
     assert not read_regression(path).fails()
-    # Hardly any time to shrink: how fast the machine is must not matter.
+    # Allow almost no time for shrinking, so that the machine's speed does not matter.
     hearsay(
         "zoo", "minority-commit", "--hunts", "1", "--shrink-seconds", "0.01", "--golden", tmp_path
     )

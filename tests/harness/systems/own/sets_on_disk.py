@@ -38,9 +38,10 @@ class Sets:
                 self.sets.setdefault(key, []).append(element)
                 sound = at + size
         self.log = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-        os.ftruncate(self.log, sound)  # The rest is an unfinished write, which nobody knows of.
+        # Drop the unfinished write at the end, which was never acknowledged.
+        os.ftruncate(self.log, sound)
         if syncs:
-            os.fsync(self.log)  # What was read may not have been synced when the last process died.
+            os.fsync(self.log)  # The previous process may have died before syncing these records.
 
     def record(self, key: int, element: int) -> bytes:
         content = CONTENT.pack(key, element)

@@ -420,7 +420,7 @@ async def test_a_client_may_say_that_it_asked_another_node(said: object, shown: 
 def test_warnings_of_drivers_stay_off_the_console(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    driver, loop = logging.Logger("driver"), logging.Logger("asyncio")  # They have no handlers.
+    driver, loop = logging.Logger("driver"), logging.Logger("asyncio")  # Loggers without handlers.
     with user_code.logging_to(tmp_path / "drivers.log"):
         driver.warning("connection dropped")
         loop.error("a task failed")

@@ -104,7 +104,8 @@ def run_of(program: str, path: Path) -> tuple[OwnSystem, str]:
 async def test_a_node_that_does_not_start_is_told_and_leaves_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, program: str, said: str
 ) -> None:
-    # A program that ends must be told of as soon as it has ended, however busy the machine is.
+    # Only the time-out case gets a short limit. On a busy machine, the other programs could
+    # otherwise time out before they exit.
     monkeypatch.setattr(child, "START_TIMEOUT_S", 2.0 if "within 2 s" in said else 60.0)
     system, mark = run_of(program, tmp_path)
     with pytest.raises(ProcessFailed) as failed:

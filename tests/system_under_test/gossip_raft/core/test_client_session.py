@@ -175,7 +175,7 @@ def test_each_row_of_fates_has_its_ending(
     client.begin(request_)
     for fate in fates:
         client.tell(fate)
-    if ending is CallRefused:  # A refusal must wait until nothing is in flight.
+    if ending is CallRefused:  # The session refuses a call only when no request is in flight.
         while client.session.busy:
             if client.pausing:
                 client.wake()

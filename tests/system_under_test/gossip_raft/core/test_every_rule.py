@@ -250,7 +250,7 @@ def tells(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
         for stanza in parse(path.read_text()):
             try:
                 output = world.handle(stanza).rstrip("\n") or "ok"
-            # A broken rule may cause any error, which counts as another output.
+            # A broken rule may raise any error, which counts as a different output.
             except Exception:  # noqa: BLE001
                 return True
             if output != stanza.expected:

@@ -165,7 +165,7 @@ DEFINITE, INDEFINITE = Unavailable, Lost
         (False, None, ("a", SMALL, LATE), DEFINITE, "the deadline has passed"),
         (False, None, ("a", SMALL, SOON), NotLeader, None),
         (True, ("full",), ("a", SMALL, None), DEFINITE, "overloaded"),
-        # Already under way: a refusal would wrongly claim that it is never executed.
+        # c0's write is already in the log, so a refusal would wrongly say that it never executes.
         (True, ("full",), ("c0", SMALL, None), INDEFINITE, "the write may still commit"),
     ],
 )

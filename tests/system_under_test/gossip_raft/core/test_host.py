@@ -227,7 +227,7 @@ def test_a_node_that_is_asked_to_end_finishes_what_it_has_begun_and_begins_nothi
     host, ports = leading()
     ended: list[bool] = []
     host.receive(put(1))
-    host.receive(put(2))  # It waits for the disk, so it has not begun.
+    host.receive(put(2))  # This request waits for the disk, so it has not begun.
     host.finish(lambda: ended.append(host.is_running))
     host.receive(put(3))
     assert (ended, host.is_running) == ([], True)
@@ -270,7 +270,7 @@ def test_an_inbox_full_of_bytes_refuses_clients_and_hears_peers() -> None:
     ports.sync_all()
     assert ports.done.count("send Results to alice") == 3
     assert "send HeartbeatReply to n1" in ports.done
-    # A request larger than the inbox is accepted if it is alone; then counting starts anew.
+    # An empty inbox accepts even an oversized request, and accepts another once it has drained.
     host, ports = leading(inbox_bytes_max=1)
     host.receive(put(1))
     host.receive(put(2))

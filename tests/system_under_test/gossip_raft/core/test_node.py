@@ -125,8 +125,8 @@ def test_clients_teach_no_terms_and_strangers_enter_no_map() -> None:
 
 
 def test_a_stranger_is_heard_but_deposes_no_live_leader() -> None:
-    # It may be a member that we do not know yet, but only if its log is longer than ours. Or it
-    # was removed (PROTOCOL rule 13, D12).
+    # A stranger whose log is longer than ours may be a member that we do not know of yet. Any
+    # other stranger has been removed from the cluster (PROTOCOL rule 13, D12).
     node = booted()
     ask = RequestVote(Term(2), ORIGIN, pre_vote=False)
     leader = structs.replace(record("n1", term=1), leader=NodeId("n1"))
@@ -156,7 +156,7 @@ def test_only_so_many_strangers_are_remembered_and_the_silent_make_room() -> Non
     later = Nanos(node.config.election_timeout_min_ns + 1)
     node.step(message("late", Heartbeat(), record("late")), later)
     replies = [m for ready in drain(node) for m in ready.messages]
-    # A request cannot make this node hold back its answer for longer than it wants to.
+    # The node caps how long it holds a pull, however long the request asks it to wait.
     assert "late" in {m.target for m in replies if isinstance(m.body, HeartbeatReply)}
     assert len([m for m in replies if isinstance(m.body, PulledEntries)]) == STRANGERS_MAX
     node.step(message("n1", Heartbeat(), record("n1")), later)

@@ -299,7 +299,7 @@ def test_d8_a_leader_that_stands_by_its_record_postpones_it_only_once_each_time(
 
 def test_d8_who_stands_by_a_record_that_we_lack_tells_us_nothing() -> None:
     news = said(N1, Heartbeat(), RELAY, term=1)
-    # By its second record, which we lack, n2 may not lead any more.
+    # The digest refers to n2's second record, which we lack. It may say that n2 no longer leads.
     digest = Digest(N2, Incarnation(1), counter=2, beat=9)
     assert role_after(structs.replace(news, digest=(digest,))) == "pre_candidate"
 

@@ -21,7 +21,7 @@ def small_file_system(place: Path, mebibytes: int) -> Iterator[None]:
     mount = ["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(place)]
     if subprocess.run(mount, capture_output=True, check=False).returncode:
         # Only root may mount. Without root, test_storage_faults still tests a full disk by
-        # replacing ``Files``; this one shows the same on a real disk.
+        # replacing ``Files``; the skipped test only repeats that on a real file system.
         pytest.skip("no permission to mount a file system")
     try:
         yield
@@ -45,7 +45,7 @@ class CrashingFiles(Files):
         self.operations = 0
         self._at = at
         self._power_loss = power_loss
-        self._synced: dict[int, int] = {}  # Maps an inode to a size.
+        self._synced: dict[int, int] = {}  # Maps an inode to its size at the last sync.
         self._paths: dict[int, Path] = {}
         self._names: list[tuple[Path, bytes | None]] = []
 

@@ -163,7 +163,7 @@ class LiveCluster:
             finally:
                 await client.close()
             if not isinstance(ending, CallRefused):
-                break  # A leader stepped down, which may happen on a busy machine.
+                break  # Retry only refusals: on a busy machine, a leader may step down.
         assert isinstance(ending, CallAnswered), ending
         assert isinstance(ending.reply, Results | Values), ending
         return ending.reply

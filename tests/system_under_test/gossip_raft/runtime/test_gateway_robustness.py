@@ -74,7 +74,7 @@ async def test_requests_with_one_key_under_way_together_share_one_ending() -> No
     calls = [asyncio.create_task(requests.execute("k", A)) for _ in range(5)]
     other = asyncio.create_task(requests.execute("k2", A))
     await asyncio.wait(calls, timeout=0)
-    calls[0].cancel()  # A client that hangs up does not cancel it for the others.
+    calls[0].cancel()  # A client that hangs up does not cancel the request for the others.
     cluster.go_on.set()
     endings = await asyncio.gather(*calls[1:])
     assert len({id(ending) for ending in endings}) == 1
@@ -234,7 +234,7 @@ async def test_one_key_is_appended_once_however_often_and_to_whom_it_comes(tmp_p
         assert await put_until_known(http, {"n": 1}, "k") == first
         await cluster.processes.nodes[leader].start()
         assert await put_until_known(http, {"n": 4}, "k2") > first
-        # Without the header, two requests are executed twice: it is the key that matters.
+        # Control: without an idempotency key, two equal requests are both executed.
         for _ in range(2):
             assert (await http.post("/put_all", json=[{"n": 5}])).status_code == 200
         objects = await written(cluster, http)
@@ -247,7 +247,7 @@ async def test_a_slow_commit_is_504_and_may_be_repeated_with_its_key(tmp_path: P
         live_cluster(tmp_path) as cluster,
         gateway_of(cluster, tmp_path, timeout_s=1) as (gateway, http),
     ):
-        # All at once, so that the gateway is connected to every node.
+        # Send the requests concurrently, so that the gateway connects to every node.
         await asyncio.gather(*(http.get(f"/kv/{node}") for node in cluster.addresses))
         await put_until_known(http, {"n": 0}, "k0")
         leader = await cluster.leader()
@@ -309,7 +309,8 @@ async def test_with_tls_the_whole_way_needs_certificates(tmp_path: Path) -> None
             await put(h, {}, "k")  # Without TLS.
         context.load_cert_chain(tls / "_clients.pem", tls / "_clients.key")
         async with httpx.AsyncClient(base_url=url, verify=context, timeout=30) as http:
-            # More requests than nodes: followers pass some on, and the leader acknowledges by TLS.
+            # With more requests than nodes, followers forward some, and the leader acknowledges
+            # those over TLS.
             for number in range(4):
                 await put_until_known(http, {"n": number}, f"k{number}")
             assert len(await written(cluster, http)) >= 1

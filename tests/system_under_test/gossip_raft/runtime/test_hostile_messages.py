@@ -136,7 +136,7 @@ async def test_bytes_that_are_no_message_are_refused_one_by_one_in_a_stream(
     assert unknown == grpc.StatusCode.UNIMPLEMENTED.value[0]
     assert set(codes.values()) == {grpc.StatusCode.INVALID_ARGUMENT.value[0]}
     assert state(node) == before
-    # The control: the same question without unknown fields is answered, beside a bad one.
+    # Control: without unknown fields, the question is answered, even next to a malformed one.
     questions = [
         wire.Question(number=1, method="HeartbeatRPC", request=b"?", timeout_ns=10**10),
         wire.Question(number=2, method="HeartbeatRPC", request=full, timeout_ns=10**10),
@@ -293,7 +293,7 @@ async def test_a_strangers_term_is_not_heeded_unless_its_log_is_longer(node: Nod
     for last, said_of, heeded in (
         (before.last, "n7", False),
         (LONG, "n1", False),  # A record of another node does not count.
-        (LONG, "n7", True),  # It may be a member (PROTOCOL D12).
+        (LONG, "n7", True),  # With a longer log, n7 may be a member (PROTOCOL D12).
     ):
         gossip = record(said_of, last, term=99)
         said = Message("n7", "n0", RequestId(1), Term(99), (gossip,), Heartbeat())
@@ -384,7 +384,7 @@ async def survives(said: list[Message], source: str, peer: str | None) -> Status
 @given(requests(*FROM_CLIENTS))
 def test_whatever_well_formed_clients_say_a_node_lives_on(said: list[Message]) -> None:
     status = asyncio.run(survives(said, "c", peer=None))
-    assert status.term < 10  # A client's envelope may claim any term.
+    assert status.term < 10  # The node must ignore the term that a client's envelope claims.
 
 
 @UNHURRIED

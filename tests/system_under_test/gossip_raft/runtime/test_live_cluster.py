@@ -101,7 +101,7 @@ async def test_what_a_dead_cluster_and_a_silent_one_leave_behind(tmp_path: Path)
         for process in cluster.processes.nodes.values():
             await process.pause()
         client = cluster.client(timeouts=impatient)
-        # Even a stopped process may have received the request in its socket.
+        # The call may time out, because the request can reach even a paused process's socket.
         assert isinstance(await client.call(Execute((Put("x", 2),))), CallTimedOut | CallRefused)
         await client.close()
         for process in cluster.processes.nodes.values():
@@ -187,7 +187,7 @@ async def test_a_node_whose_disk_fails_stops_and_acknowledges_nothing(tmp_path: 
         for value in range(30):
             await cluster.write(Put("x", value))
         pid = (await cluster.processes.nodes[NodeId("n0")].start()).pid
-        # No file of the process may grow beyond this length, which its trace has already.
+        # Limit the process's files to the current size of its trace, so the next trace write fails.
         size = (tmp_path / "n0" / "trace.jsonl").stat().st_size
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, size))
         client = cluster.client(timeouts=SessionTimeouts(operation=Nanos(2_000_000_000)))

@@ -216,7 +216,7 @@ def test_a_rebuilt_node_knows_that_it_lost_its_disk_and_keeps_the_damaged_log(
     begun = DurableState(HardState(Incarnation(77), recovering=True))
     assert loaded(tmp_path, rebuild_as=77) == begun
     assert (tmp_path / "wal.log.damaged-77").read_bytes() == damaged
-    # It is not rebuilt again: sound data stay, and the node remembers that it recovers.
+    # The node is not rebuilt again: it keeps its sound data, and remembers that it is recovering.
     assert loaded(tmp_path, rebuild_as=99) == begun
     assert loaded(tmp_path) == begun
 

@@ -61,7 +61,7 @@ def test_leadership_is_handed_over() -> None:
 
 
 def test_healing_readmits_when_nobody_could_do_it_before() -> None:
-    # The only node that knows of the removal is cut off, and the leader is dead.
+    # The removed node is cut off and the leader is dead, so the node cannot be added again.
     cluster = cluster_of(3)
     (removed,) = break_with(cluster, RemoveNode(Follower())).nodes
     leader = done(cluster.leader())
@@ -88,7 +88,7 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
     assert done(cluster.remove(second)).words == done(cluster.lose_disk(second)).words == refusal
     done(cluster.start(first))
     assert done(cluster.remove(second)).words == f"{second} was removed"
-    # Neither of two voters may lose its disk, but a node that is no voter may.
+    # With only two voters, neither may lose its disk, but the removed node may.
     assert done(cluster.flip_bit(first)).words == refusal
     assert done(cluster.lose_disk(second)).words == "deleted all data on the disk"
     assert f"{second} was added" in done(heal_all(cluster))

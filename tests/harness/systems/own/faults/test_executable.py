@@ -23,7 +23,7 @@ def elf(sections: tuple[bytes, ...], segments: tuple[int, ...]) -> bytes:
     sections_at = text_at + len(text)
     header = b"\x7fELF\x02\x01".ljust(32, b"\0") + struct.pack("<QQ", segments_at, sections_at)
     header += struct.pack("<IHHHHHH", 0, HEADER, SEGMENT, len(segments), SECTION, len(names), 0)
-    # The last section has the names; the header numbers sections from 0.
+    # Set e_shstrndx to the last section, which holds the section names.
     header = header[:62] + struct.pack("<H", len(names) - 1)
     table = b"".join(struct.pack("<I", kind).ljust(SEGMENT, b"\0") for kind in segments)
     for name in names:

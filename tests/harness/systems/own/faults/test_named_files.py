@@ -28,7 +28,7 @@ def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
     files = NamedFiles(tmp_path, PATTERNS)
     files.begin()
     written = before + bytes(range(1, 256)) * 200
-    log.write_bytes(written + bytes(100_000))  # The rest is allocated ahead.
+    log.write_bytes(written + bytes(100_000))  # The zeros are preallocated space.
     did = files.flip_bit(random.Random(seed))
     damaged = log.read_bytes()
     (at,) = (n for n, byte in enumerate(written) if damaged[n] != byte)
@@ -73,7 +73,8 @@ def test_a_running_node_may_remove_a_file_meanwhile(
     log: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     files = NamedFiles(tmp_path, PATTERNS)
-    monkeypatch.setattr(NamedFiles, "found", lambda _: [log])  # It was there a moment ago.
+    # ``found`` lists the log, although the file does not exist.
+    monkeypatch.setattr(NamedFiles, "found", lambda _: [log])
     files.begin()
     log.write_bytes(TEXT * 10_000)
     assert files.flip_bit(random.Random(1)).effect

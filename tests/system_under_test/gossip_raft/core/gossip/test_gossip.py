@@ -77,13 +77,13 @@ def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
     cluster.run(1_000)
     assert sum(isinstance(answer, Results) for answer in cluster.answers) == 20
     assert cluster.everybody_applied_the_same()
-    if fanout > 1:  # If it is 1, slow news may cause a needless election.
+    if fanout > 1:  # With a fanout of 1, slow gossip may cause a needless election.
         assert cluster.statuses()[cluster.leading()].term == term
 
 
 @pytest.mark.parametrize("seed", deep_after(1, range(3)))
 def test_a_leader_that_gossips_with_one_at_a_time_keeps_its_majority(seed: int) -> None:
-    # In a chain hardly any node pulls from the leader, so it hears the others by gossip only.
+    # In a chain, few nodes pull from the leader, so it hears of the others only by gossip.
     cluster = WatchedCluster(15, seed, {"fanout": 1, "children_max": 1})
     cluster.run(3_000)
     leader = cluster.leading()

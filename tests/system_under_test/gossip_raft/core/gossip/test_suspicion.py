@@ -89,7 +89,7 @@ def test_who_asked_for_a_probe_hears_of_the_answer_once_and_not_after_it_gave_up
     watch = Watch()
     assert watch.suspicion.asked_to_probe(N1, N2)
     assert watch.suspicion.asked_to_probe(N1, N3)
-    assert not watch.suspicion.asked_to_probe(N0, N2)  # n2 hears from n0 itself anyway.
+    assert not watch.suspicion.asked_to_probe(N0, N2)  # This node is n0, and does not probe itself.
     assert not watch.suspicion.asked_to_probe(NodeId("stranger"), N2)
     assert watch.suspicion.askers_after(N4) == ()
     assert watch.suspicion.askers_after(N1) == (N2, N3)

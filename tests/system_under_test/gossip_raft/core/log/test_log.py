@@ -123,8 +123,8 @@ def test_a_batch_is_limited_in_entries_and_bytes_but_never_empty() -> None:
 
 @given(st.data())
 def test_the_common_point_is_the_last_entry_both_hold(data: st.DataObject) -> None:
-    # The logs obey log matching: each term has one run of entries, and a log contains a prefix
-    # of that run after a prefix of its leader's earlier log.
+    # The logs obey log matching: each leader takes a prefix of an earlier leader's log and appends
+    # entries of its own term. Each of the two logs is a prefix of some leader's log.
     leaders: dict[int, list[int]] = {0: []}
     for term in range(1, data.draw(st.integers(1, 5)) + 1):
         base = leaders[data.draw(st.sampled_from(sorted(leaders)))]

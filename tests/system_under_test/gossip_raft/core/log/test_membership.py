@@ -89,7 +89,7 @@ def test_a_learner_must_get_a_round_of_entries_within_an_election_time_out() -> 
 def test_a_strangers_term_is_heeded_only_without_a_live_leader_and_with_a_longer_log() -> None:
     longer, own = Position(Term(1), LogIndex(6)), Position(Term(1), LogIndex(5))
     for seen, said, recent, heeded in (
-        (1, own, True, True),  # Its term is not new.
+        (1, own, True, True),  # The stranger's term is not new.
         (2, longer, True, False),
         (2, longer, False, True),
         (2, own, False, False),
@@ -143,6 +143,6 @@ def test_who_is_no_member_is_open_until_a_leader_has_committed_all_it_has() -> N
     assert outsiders(nodes, [removed, status("leader", 2, THREE)]) == ()
     assert outsiders(nodes, [knows, status("leader", 2, fewer)]) == (C,)
     assert outsiders(nodes, [removed, status("leader", 2, THREE, committed=False)]) is None
-    # A leader of an older term may have lost already.
+    # A leader of an older term may have been deposed already.
     assert outsiders(nodes, [status("follower", 3, fewer), status("leader", 2, THREE)]) is None
     assert outsiders(nodes, [knows, status("leader", 2, with_learner(fewer, C, "x"))]) == ()

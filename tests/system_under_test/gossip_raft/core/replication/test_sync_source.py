@@ -198,7 +198,7 @@ def test_two_that_lose_their_sources_at_once_do_not_choose_each_other() -> None:
     both = Map(sources, dict.fromkeys(sources, 5), 2, None)
     both.reach[x], both.reach[y] = {y}, {x}
     assert (both.choice(x), both.choice(y)) == (LEADER, LEADER)
-    # One may pull from the other if that has more; this cannot be mutual.
+    # x may pull from y if y has the longer log, which cannot be true in both directions.
     both.lasts[y] = 6
     assert (both.choice(x), both.choice(y)) == (y, LEADER)
 

@@ -79,7 +79,7 @@ async def test_the_metrics_say_what_the_node_did(alone: NodeInProcess) -> None:
     for point in ("last", "commit", "applied"):
         assert seen["log_index", (point,)] == 6  # The no-op and five writes.
     assert seen["proposals_total", ()] == 6
-    # There are more calls if the first ones came before it led.
+    # There are more than five calls if the first ones arrived before the node became leader.
     assert seen["rpcs_served_total", ("OK", "PutEntriesRPC")] >= 5
     assert seen["messages_received_total", ("PutEntries",)] >= 5
     assert seen["messages_sent_total", ("Results",)] == 5

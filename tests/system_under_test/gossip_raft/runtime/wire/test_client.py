@@ -198,7 +198,7 @@ async def test_what_waits_on_a_connection_that_breaks_is_of_unknown_fate() -> No
 async def test_an_answer_that_makes_no_sense_is_of_unknown_fate() -> None:
     async with FakeNode(RESULTS).serving() as node:
         other = GrpcClient(ClientId("c"), {N0: node.address}, N0, "other", TIMEOUTS)
-        # The node fails at a message of another cluster; the client cannot know what it did.
+        # The node fails on a message for another cluster, so the client cannot know the outcome.
         assert isinstance(await other.call(WRITE), CallTimedOut)
         await other.close()
 

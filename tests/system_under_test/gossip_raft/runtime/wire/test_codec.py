@@ -48,7 +48,7 @@ def test_strategies_cover_every_body() -> None:
 
 
 @pytest.mark.parametrize("body", BODIES, ids=lambda body: body.__name__)
-@settings(deadline=None)  # Other tests may use the processor.
+@settings(deadline=None)  # Other tests may keep the CPU busy.
 @given(data=st.data())
 def test_every_body_survives_the_wire(body: type[Body], data: st.DataObject) -> None:
     message = data.draw(messages(BODIES[body]))
@@ -166,7 +166,7 @@ def test_reads_keep_their_consistency() -> None:
 def test_a_request_takes_hardly_more_on_the_wire_than_nodes_count_it_for(
     request: tuple[Command, ...],
 ) -> None:
-    # A quarter more is fine: the largest admitted request (8 MiB) must fit a message (16 MiB).
+    # 25% overhead is fine: the largest admitted request (8 MiB) must fit in a message (16 MiB).
     body = PutEntries(Session(ClientId(""), 0), request)
     size = CODEC.encode(structs.replace(HEARTBEAT, body=body)).ByteSize()
     empty = CODEC.encode(

@@ -72,7 +72,7 @@ async def code_of(reply: asyncio.Future[bytes]) -> grpc.StatusCode:
     return caught.value.code()
 
 
-# --- who asks ------------------------------------------------------------------------
+# --- the asker -----------------------------------------------------------------------
 
 
 @pytest_asyncio.fixture
@@ -186,7 +186,7 @@ async def test_what_waits_on_a_stream_ends_with_it(
     assert stream.written.empty()
 
 
-# --- who answers ---------------------------------------------------------------------
+# --- the answerer --------------------------------------------------------------------
 
 
 class Service:

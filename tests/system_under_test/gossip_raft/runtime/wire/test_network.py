@@ -329,7 +329,7 @@ async def test_a_message_beyond_the_limit_is_refused_with_both_sizes(
     try:
         with pytest.raises(CodecError, match=f"at most {rpc.MESSAGE_BYTES_MAX:,} are allowed"):
             await connections.ask(message(body), 10.0)
-        # Another implementation of a client may still send it.
+        # A client written by somebody else may still send the oversized message.
         monkeypatch.setattr(rpc, "CHANNEL_OPTIONS", (("grpc.max_send_message_length", -1),))
         stranger = Peer(address)
         encoded = Codec("test").encode(message(body))

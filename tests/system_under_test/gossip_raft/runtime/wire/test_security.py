@@ -257,7 +257,7 @@ def test_the_configuration_names_the_certificates_relative_to_itself(tmp_path: P
     text = '{"cluster": "c", "nodes": {"n0": {"address": "127.0.0.1:1"}}, "tls": {TLS}}'
     read = parse_configuration(text.replace("TLS", '"directory": "tls"'), tmp_path / "c.json")
     assert read.tls == tmp_path / "tls"
-    # A relative file name must give an absolute directory, for copies of the file elsewhere.
+    # The directory must become absolute, so that copies of the configuration work elsewhere.
     near = parse_configuration(text.replace("TLS", '"directory": "tls"'), Path("c.json"))
     assert near.tls == Path.cwd() / "tls"
     again = parse_configuration(read.encode().decode(), tmp_path / "c.json")
