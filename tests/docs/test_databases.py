@@ -6,7 +6,8 @@ import runpy
 
 import pytest
 
-from tests.harness.cli.hearsay import ROOT, hearsay_here
+from tests.harness.cli.hearsay import hearsay_here
+from tests.processes import ROOT
 
 PAGES = ROOT / "docs" / "databases"
 SYSTEMS = sorted(path.stem for path in (ROOT / "harness/systems/bundled").glob("[a-z]*.py"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import runpy
 
-from tests.harness.cli.hearsay import ROOT
+from tests.processes import ROOT
 
 
 def test_the_picture_leads_to_the_report_of_a_failing_run() -> None:

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.cli.hearsay import ROOT, hearsay, hearsay_here
+from tests.harness.cli.hearsay import hearsay, hearsay_here
+from tests.processes import ROOT
 
 STARTING = frozenset({"campaign", "replay", "run", "shrink", "simulate", "zoo"})
 """The commands that the test runs in a subprocess, because they start processes themselves.

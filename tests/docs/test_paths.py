@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.test_pages import PAGES
-from tests.harness.cli.hearsay import ROOT
+from tests.processes import ROOT
 from tests.tidy.source_tree import PACKAGES
 
 _PATH = re.compile(r"`(?P<path>(?:[\w-]+/)+(?:[\w-]+\.(?:py|js|html|txt|json|toml|md))?)`")

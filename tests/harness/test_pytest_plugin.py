@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.run.index import search_runs
-from tests.harness.cli.hearsay import ROOT
+from tests.processes import ROOT
 from tests.sampling import deep_after
 
 pytest_plugins = ["pytester"]

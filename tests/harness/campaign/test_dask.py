@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.harness.run.index import search_runs
-from tests.harness.cli.hearsay import ROOT, hearsay
+from tests.harness.cli.hearsay import hearsay
 from tests.harness.cli.running.test_campaign import (
     SIMULATED,
     check_complete,
@@ -22,6 +22,7 @@ from tests.harness.cli.running.test_campaign import (
     when,
     written,
 )
+from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
 

@@ -16,9 +16,7 @@ import typer.main
 
 from hearsay.harness.cli import main
 from hearsay.harness.exit_codes import ExitCode
-
-ROOT = Path(__file__).parents[3]
-TIMEOUT_S = 120
+from tests.processes import ROOT, TIMEOUT_S
 
 _built_once = cache(typer.main.get_command)
 """Caches Typer's tree of commands: building it takes longer than running most commands."""

@@ -14,8 +14,8 @@ import httpx
 import pytest
 
 from hearsay.harness.cli.cluster import membership
-from tests.harness.cli.hearsay import ROOT, TIMEOUT_S, command, hearsay_here
-from tests.processes import eventually
+from tests.harness.cli.hearsay import command, hearsay_here
+from tests.processes import ROOT, TIMEOUT_S, eventually
 
 pytestmark = pytest.mark.live
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.cli.hearsay import ROOT, command, hearsay, hearsay_here
-from tests.processes import python
+from tests.harness.cli.hearsay import command, hearsay, hearsay_here
+from tests.processes import ROOT, python
 
 ENDINGS = {
     "ValueError('two\\nlines')": 4,

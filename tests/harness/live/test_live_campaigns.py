@@ -15,8 +15,8 @@ from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from tests.harness.cli.hearsay import TIMEOUT_S, caught_live, command, hearsay, hearsay_here
-from tests.processes import wait_until_dead
+from tests.harness.cli.hearsay import caught_live, command, hearsay, hearsay_here
+from tests.processes import TIMEOUT_S, wait_until_dead
 
 pytestmark = pytest.mark.live
 

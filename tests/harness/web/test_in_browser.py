@@ -15,9 +15,10 @@ from playwright.sync_api import Page, expect, sync_playwright
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.store import RunDirectory
 from tests.checker.verdicts import valid
-from tests.harness.cli.hearsay import ROOT, command
+from tests.harness.cli.hearsay import command
 from tests.harness.run.test_index import judge, stored
 from tests.harness.web.test_app import finished, journal_of, name_of, store
+from tests.processes import ROOT
 
 __all__ = ["store"]  # A fixture that the tests use by its name.
 

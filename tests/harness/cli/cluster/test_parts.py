@@ -19,8 +19,8 @@ import pytest
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, LOOPBACK
 from tests.harness.cli.cluster.test_up import STOP_TIMEOUT_S, children_of
-from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay_here
-from tests.processes import eventually
+from tests.harness.cli.hearsay import command, hearsay_here
+from tests.processes import TIMEOUT_S, eventually
 
 TLS = {"tls": {"directory": "certificates"}}
 

@@ -22,8 +22,8 @@ from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membershi
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
 from hearsay.system_under_test.names import NodeId
-from tests.harness.cli.hearsay import TIMEOUT_S, command, hearsay, hearsay_here
-from tests.processes import eventually, wait_until_dead
+from tests.harness.cli.hearsay import command, hearsay, hearsay_here
+from tests.processes import TIMEOUT_S, eventually, wait_until_dead
 
 STOP_TIMEOUT_S = 20
 

@@ -12,7 +12,8 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from hearsay.harness.run.index import RunFilter, search_runs
-from tests.harness.cli.hearsay import ROOT, command, hearsay, hearsay_here
+from tests.harness.cli.hearsay import command, hearsay, hearsay_here
+from tests.processes import ROOT
 
 SIMULATED = """\
 [budget]

@@ -20,8 +20,9 @@ from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.live.run import Incomplete
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.store import RunDirectory, RunStore
-from tests.harness.cli.hearsay import ROOT, hearsay_here
+from tests.harness.cli.hearsay import hearsay_here
 from tests.harness.run.test_index import INVALID, stored
+from tests.processes import ROOT
 
 
 @pytest.mark.parametrize("open_report", [True, False])

@@ -20,7 +20,8 @@ from hearsay.harness.exploration.explorers import Trial
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.run.store import RunStore
 from hearsay.histories.quantities import counted
-from tests.harness.cli.hearsay import ROOT, TIMEOUT_S, command, hearsay
+from tests.harness.cli.hearsay import command, hearsay
+from tests.processes import ROOT, TIMEOUT_S
 
 PLAN: Final = draw_plan(0, {})
 FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")

@@ -6,7 +6,8 @@ import msgspec
 import pytest
 
 from hearsay.harness.shrinking.regression import read_regression, write_regression
-from tests.harness.cli.hearsay import ROOT, hearsay, hearsay_here
+from tests.harness.cli.hearsay import hearsay, hearsay_here
+from tests.processes import ROOT
 
 SHRUNK = ROOT / "system_under_test/gossip_raft/mutants/shrunk"
 

@@ -17,8 +17,7 @@ from hearsay.harness.systems.own.interface.system import Client, System
 from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.system_under_test.processes import child
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from tests.harness.cli.hearsay import ROOT
-from tests.processes import wait_until_dead
+from tests.processes import ROOT, wait_until_dead
 
 pytestmark = pytest.mark.live
 

@@ -17,8 +17,9 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.op import Nanos
 from hearsay.histories.pairing import history_of
-from tests.harness.cli.hearsay import ROOT, hearsay, hearsay_here
+from tests.harness.cli.hearsay import hearsay, hearsay_here
 from tests.harness.systems.own.test_launcher import survivors
+from tests.processes import ROOT
 
 STORE = ROOT / "docs" / "store"
 RUNS_MAX = 3

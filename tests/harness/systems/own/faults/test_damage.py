@@ -20,7 +20,8 @@ from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All, Named
 from hearsay.system_under_test.control import DiskFaulty
 from hearsay.system_under_test.names import NodeId
-from tests.harness.cli.hearsay import ROOT, hearsay_here
+from tests.harness.cli.hearsay import hearsay_here
+from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
 
