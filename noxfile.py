@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 import sys
 from pathlib import Path
 
@@ -51,12 +52,15 @@ NOT_QUICK = ("-k", "not test_gossip.py and not test_every_rule.py")
 """Options that keep two slow files out of ``nox -s quick``; they simulate hundreds of clusters."""
 DATABASES = ("etcd-server", "libfaketime", "mariadb-server", "postgresql", "redis-server")
 """Debian packages: the databases that ``hearsay systems`` lists, and libfaketime."""
+TEST_PACKAGES = ("gcc", "git", "libc6-dev", "libfaketime")
+"""Debian packages that the tests need, mostly for disk and clock faults in users' systems."""
 TYPED = ("hearsay", "benchmarks")
 
 
 @nox.session
 def tests(session: nox.Session) -> None:
     """Run the tests that every change must pass; arguments go to pytest."""
+    _install(session, *TEST_PACKAGES)
     session.run(*PYTEST, *WAITING, *session.posargs)
 
 
@@ -69,6 +73,7 @@ def quick(session: nox.Session) -> None:
 @nox.session
 def deep(session: nox.Session) -> None:
     """Run the tests that take long, and property tests with more examples."""
+    _install(session, *TEST_PACKAGES)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
     session.run(*PYTEST, *DRAWING, "--histories", "150", *session.posargs, env=profile)
@@ -97,7 +102,12 @@ def databases(session: nox.Session) -> None:
 
 
 def _install(session: nox.Session, *packages: str) -> None:
-    """Install Debian packages."""
+    """Install Debian packages, unless all are installed or this machine has no ``dpkg``."""
+    if not shutil.which("dpkg"):
+        session.log(f"dpkg is missing: install these yourself: {', '.join(packages)}")
+        return
+    if subprocess.run(["dpkg", "-s", *packages], capture_output=True, check=False).returncode == 0:  # noqa: S603, S607  A fixed command.
+        return
     sudo = () if os.geteuid() == 0 else ("sudo",)
     session.run(*sudo, "apt-get", "update", "-q", external=True)
     session.run(*sudo, "apt-get", "install", "-q", "-y", *packages, external=True)
