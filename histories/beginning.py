@@ -1,9 +1,7 @@
-"""Add the initial contents of a database to a history.
+"""Give a history its initial state.
 
 A history may begin on a database that already holds data: after an earlier run, or with registers
-that start at 0.  Reads of that data are not a violation.  So the contents become part of the
-history, as writes of one more client before all other operations.  Models and checkers then need no
-special case.
+that start at 0.  Reads of that data are not a violation.
 """
 
 from __future__ import annotations
@@ -38,12 +36,11 @@ from hearsay.histories.call import (
     Write,
     observes,
 )
-from hearsay.histories.history import History
+from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed
+from hearsay.histories.op import Op
 from hearsay.histories.values import identity
 
-_START: Final = Nanos(0)
 _VERSIONS_MAX: Final = 100_000
 """The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
 
@@ -51,46 +48,41 @@ _VERSIONS_MAX: Final = 100_000
 def with_beginning(
     history: History, contents: Mapping[str, Value] | Value, functions: Iterable[str]
 ) -> History:
-    """Return the history with one more process, which writes each key's initial value.
-
-    The operations of the new process come before all others.
+    """Return the history with these contents as its initial state (``History.initial``).
 
     Args:
-        history: The history of a whole run.  Its operations are renumbered to follow the new ones.
+        history: The history of a whole run.
         contents: A mapping from keys to initial values, or a single value to use for all keys.
         functions: The names of the calls and transaction steps that the workload uses ("write",
-            "append" ...). They decide which kind of call writes the contents.
+            "append" ...). They tell which kind of object holds the contents.
 
     Raises:
         ValueError: An initial value does not suit its object, such as a list for a register.
     """
-    if not isinstance(contents, Mapping):
-        contents = dict.fromkeys(_keys(history), contents)
-    filling = list(_filling(contents, frozenset(functions)))
-    process = ProcessId(max((op.process for op in history.ops), default=-1) + 1)
-    first = [
-        Op(index=at, process=process, call=call, outcome=told, invoked=_START, completed=_START)
-        for at, (call, told) in enumerate(filling)
-    ]
-    # Intervals that touch are concurrent, so the history's ops must begin after ``_START``.
-    later = 1 if any(op.invoked == _START for op in history.ops[:1]) else 0
-    rest = (
-        changed(
-            op,
-            index=len(first) + at,
-            invoked=op.invoked + later,
-            completed=op.completed if op.completed == FOREVER else op.completed + later,
-        )
-        for at, op in enumerate(history.ops)
-    )
-    return replace(history, ops=(*first, *rest), initial_process=process)
+    known = frozenset(functions)
+    stores: dict[str, dict[str, Value]] = {}
+    for op in history.ops:
+        # Counters and logs are objects of their own, even if a transaction reads them.
+        is_store = isinstance(op.call, Txn | Transfer) and known.isdisjoint({"increment", "send"})
+        for key in objects_of(op.call):
+            value = contents.get(key) if isinstance(contents, Mapping) else contents
+            if value is not None:
+                stores.setdefault(op.call.key if is_store else "", {})[key] = value
+    calls = (each for store, held in stores.items() for each in _filling(store, held, known))
+    merged = {key: value for held in stores.values() for key, value in held.items()}
+    return replace(history, initial=InitialState(merged, tuple(calls)))
 
 
-def _filling(contents: Mapping[str, Value], functions: frozenset[str]) -> Iterator[tuple[Call, Ok]]:
-    """Yield the calls that create the initial contents, each with its answer."""
+def _filling(
+    store: str, contents: Mapping[str, Value], functions: frozenset[str]
+) -> Iterator[tuple[Call, Ok]]:
+    """Yield the calls that create the initial contents, each with its answer.
+
+    ``store`` is the key of the transaction, if it takes one to create them.
+    """
     if "transfer" in functions:
         # No call pays money into a bank, so a read of all accounts states the balances.
-        yield Txn("", tuple(map(Read, contents))), Ok(tuple(contents.values()))
+        yield Txn(store, tuple(map(Read, contents))), Ok(tuple(contents.values()))
         return
     steps: list[Write | Append | Send] = []
     for key, value in contents.items():
@@ -106,11 +98,13 @@ def _filling(contents: Mapping[str, Value], functions: frozenset[str]) -> Iterat
             yield from ((Put(key, held, at), Ok((True,))) for at in range(version))
         elif "send" in functions:
             steps += [Send(key, element) for element in elements]
-        elif "txn" in functions and "write" in functions:
-            steps.append(Write(key, _single(key, value)))
         elif "txn" in functions:
-            steps += [Append(key, element) for element in elements]
+            is_list = "write" not in functions or ("append" in functions and value is elements)
+            appends = (Append(key, element) for element in elements)
+            steps += appends if is_list else [Write(key, _single(key, value))]
         elif "write" in functions:
+            if "append" in functions and not isinstance(value, str):
+                raise ValueError(f"{describe_key(key)} must be a text, not {describe_value(value)}")
             yield Write(key, _single(key, value)), Ok()
         elif "acquire" in functions:
             yield Acquire(key, _single(key, value)), Ok()
@@ -121,7 +115,7 @@ def _filling(contents: Mapping[str, Value], functions: frozenset[str]) -> Iterat
             yield from ((make(key, element), Ok()) for element in elements)
     if steps:
         # The offsets of the initial messages are unknown: each send answers None.
-        yield Txn("", tuple(steps)), Ok((None,) * sum(isinstance(step, Send) for step in steps))
+        yield Txn(store, tuple(steps)), Ok((None,) * sum(isinstance(step, Send) for step in steps))
 
 
 _FILLED_BY: Final[Mapping[str, Callable[[str, Scalar], Call]]] = {
@@ -151,12 +145,8 @@ def _versioned(key: str, value: Value) -> tuple[Scalar, int]:
             return value, 1
 
 
-def _keys(history: History) -> dict[str, None]:
-    """Return the keys of a history in the order of first use, including keys in transactions."""
-    return dict.fromkeys(chain.from_iterable(_objects(op.call) for op in history.ops))
-
-
-def _objects(call: Call) -> Sequence[str]:
+def objects_of(call: Call) -> Sequence[str]:
+    """Return the keys of the objects that a call involves: its own, or those of its steps."""
     match call:
         case Txn(micro=micro):
             return [step.key for step in micro]
@@ -199,7 +189,7 @@ def tells_only_beginning(history: History) -> bool:
     contents = first_seen(history)
     answered = [op for op in history.ops if observes(op.call, op.outcome)]
     for op in sorted(answered, key=lambda op: op.completed):
-        first = contents.keys() & set(_objects(op.call))
+        first = contents.keys() & set(objects_of(op.call))
         if not first:
             return False
         contents = {key: value for key, value in contents.items() if key not in first}

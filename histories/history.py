@@ -12,7 +12,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
-from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, answers_with, observes
+from hearsay.histories.call import (
+    Call,
+    Failed,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Value,
+    answers_with,
+    observes,
+)
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, first_of_each_function
 
@@ -51,6 +60,21 @@ class Intervals:
 
 
 @dataclass(frozen=True, slots=True)
+class InitialState:
+    """What the objects held before a history began; it precedes every operation in every order.
+
+    Attributes:
+        contents: The value of each key that did not begin empty, such as {"x": 0} or {"x": (1, 2)}.
+            In a history of transactions, these are the keys of the steps.
+        calls: Calls that turn empty objects into this state, each with its answer. They tell a
+            model its first state, and are no operations of the history.
+    """
+
+    contents: Mapping[str, Value] = field(default_factory=dict, hash=False)
+    calls: tuple[tuple[Call, Ok], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class History:
     """Operations in the order of invocation, and the faults that were active meanwhile.
 
@@ -68,13 +92,13 @@ class History:
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
     one of our runs: then all reads count as final.
 
-    ``initial_process`` is the process that ``with_beginning`` added to write the initial contents.
+    ``initial`` is what the objects held before the first operation; see ``with_beginning``.
     """
 
     ops: tuple[Op, ...] | LazyOps
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
-    initial_process: ProcessId | None = None
+    initial: InitialState = InitialState()
 
     @classmethod
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:

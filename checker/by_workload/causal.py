@@ -11,21 +11,22 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 import numpy as np
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
-from hearsay.histories.call import Failed, Ok, Read, Write, observes
+from hearsay.histories.call import Failed, Ok, Read, Value, Write, observes
 from hearsay.histories.columns import Int64s
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
 from hearsay.histories.quantities import counted
-from hearsay.histories.values import identity
+from hearsay.histories.values import identity, same
 
 _SOURCE = "Bouajjani et al. 2017"
 _NOBODY = -1
@@ -39,9 +40,10 @@ class CausalChecker:
     """
 
     name: str = "causal"
+    knows_initial_state: ClassVar = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
-        order = _Order()
+        order = _Order(history.initial.contents)
         for op in history.ops:
             if not isinstance(op.call, Read | Write) and not isinstance(op.outcome, Failed):
                 return Inconclusive(
@@ -59,7 +61,7 @@ class CausalChecker:
         if rest:
             found.append(order.cycle(rest))
         else:
-            found += order.overwritten(past, history.initial_process)
+            found += order.overwritten(past)
         tally = Tally("reads that saw a value")
         tally.used = sum(observes(op.call, op.outcome) for op in order.ops)
         writes = sum(isinstance(op.call, Write) for op in order.ops)
@@ -71,6 +73,7 @@ class _Order:
     """The operations that take part in the check, numbered from 0, and their causal order.
 
     Attributes:
+        initial: The value of each key that did not begin empty.
         ops: The operations.
         process: The number of each operation's process.
         place: The position of each operation among those of its process, from 0.
@@ -82,6 +85,7 @@ class _Order:
         numbers: Maps (process, place) to the number of the operation.
     """
 
+    initial: Mapping[str, Value]
     ops: list[Op] = field(default_factory=list)
     process: list[int] = field(default_factory=list)
     place: list[int] = field(default_factory=list)
@@ -95,20 +99,24 @@ class _Order:
     def take(self, op: Op) -> Op | None:
         """Add ``op`` to the causal order if it is an answered read, or a write that did not fail.
 
-        Return ``op`` if it is a second write of the same value to the same key, else ``None``.
+        Return ``op`` if its key has got the same value before, or began with it; else ``None``.
         """
         match op.call:
             case Read() if isinstance(op.outcome, Ok):
                 self._append(op)
             case Write(key=key, value=value) if not isinstance(op.outcome, Failed):
                 number = self._append(op)
-                if self.writer.setdefault((key, identity(value)), number) != number:
+                first = self.writer.setdefault((key, identity(value)), number)
+                if first != number or (key in self.initial and self._is_initial(key, value)):
                     return op
                 process, place = self.process[number], self.place[number]
                 self.places.setdefault(key, {}).setdefault(process, []).append(place)
             case _:
                 pass
         return None
+
+    def _is_initial(self, key: str, value: Value) -> bool:
+        return same(value, self.initial.get(key))
 
     def _append(self, op: Op) -> int:
         number = len(self.ops)
@@ -136,7 +144,7 @@ class _Order:
         for number, op in enumerate(self.ops):
             if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
                 value = op.outcome.values[0]
-                if value is not None and self.seen_by(number) == _NOBODY:
+                if not self._is_initial(op.call.key, value) and self.seen_by(number) == _NOBODY:
                     text = f"{describe_value(value)} was read, but nobody wrote it"
                     yield anomaly("thin-air-read", _SOURCE, (op,), text, (describe_op(op),))
 
@@ -185,16 +193,13 @@ class _Order:
             map(describe_op, found),
         )
 
-    def overwritten(self, past: Int64s, initial: int | None) -> Iterator[Anomaly]:
-        """Yield an anomaly for each read that missed a write that causally precedes it.
-
-        ``initial`` is the process that wrote the initial values, if any; its writes come first.
-        """
+    def overwritten(self, past: Int64s) -> Iterator[Anomaly]:
+        """Yield an anomaly for each read that missed a write that causally precedes it."""
         for number, op in enumerate(self.ops):
             if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
                 continue
             seen, value = self.seen_by(number), op.outcome.values[0]
-            if seen == _NOBODY and value is not None:
+            if seen == _NOBODY and not self._is_initial(op.call.key, value):
                 continue
             for process, places in self.places.get(op.call.key, {}).items():
                 known = bisect_right(places, past[number, process] - 1)
@@ -202,11 +207,7 @@ class _Order:
                     continue
                 other = self.numbers[process, places[known - 1]]
                 if seen == _NOBODY or (
-                    other != seen
-                    and (
-                        self.ops[seen].process == initial
-                        or past[other, self.process[seen]] > self.place[seen]
-                    )
+                    other != seen and past[other, self.process[seen]] > self.place[seen]
                 ):
                     yield self._overwritten(op, other, seen)
                     break

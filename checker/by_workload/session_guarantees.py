@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
@@ -33,6 +34,7 @@ _BROKEN = {
         "read some elements of {key} and then appended a new one, but in another read, not all of "
         "those elements precede the new one"
     ),
+    "lost-element": "read {key}, but the answer does not begin with the initial elements",
     "unexpected-element": "read an element of {key} that nobody had appended",
     "duplicated-element": "read {key} and found the same element twice",
 }
@@ -71,6 +73,7 @@ class SessionChecker:
     """
 
     name: str = "session-guarantees"
+    knows_initial_state: ClassVar = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         found: list[Anomaly] = []
@@ -93,7 +96,7 @@ class SessionChecker:
             else:
                 tally.compare(len(reads))
             wrong += _broken_by_writes(_distinct(reads), appends)
-            wrong += _not_appended_once(reads, appends)
+            wrong += _not_appended_once(reads, appends, _names(history.initial.contents.get(key)))
             for kind, evidence in wrong:
                 if (kind, evidence[-1].process) not in told:
                     told.add((kind, evidence[-1].process))
@@ -173,13 +176,22 @@ def _broken_by_writes(
 
 
 def _not_appended_once(
-    reads: Iterable[tuple[Op, tuple[Hashable, ...]]], appends: Sequence[_Appended]
+    reads: Iterable[tuple[Op, tuple[Hashable, ...]]],
+    appends: Sequence[_Appended],
+    initial: tuple[Hashable, ...],
 ) -> Iterator[tuple[str, tuple[Op, ...]]]:
-    """Yield (kind, evidence) for each read that shows an element twice, or one not yet appended."""
+    """Yield (kind, evidence) for each read that shows an element twice, or one not yet appended.
+
+    Every read must begin with the elements ``initial``; only those after them were appended.
+    """
     begun: dict[Hashable, Nanos] = {}
     for append in appends:
         begun.setdefault(append.name, append.op.invoked)
-    for op, names in reads:
+    for op, whole in reads:
+        if whole[: len(initial)] != initial:
+            yield "lost-element", (op,)
+            continue
+        names = whole[len(initial) :]
         if any(begun.get(name, FOREVER) > op.completed for name in names):
             yield "unexpected-element", (op,)
         if len(set(names)) < len(names):

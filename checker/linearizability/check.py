@@ -10,10 +10,11 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Generic, TypeAlias, assert_never
+from typing import TYPE_CHECKING, ClassVar, Generic, TypeAlias, assert_never
 
 from hearsay.checker.base import Budget, Model, State, answers_in
 from hearsay.checker.errors import ForeignCall
+from hearsay.checker.initial_state import after_initial_calls, with_initial_calls
 from hearsay.checker.linearizability.answer import Linearizable, NotLinearizable, Undecided
 from hearsay.checker.linearizability.engines import (
     EASY_STATES_MAX,
@@ -71,6 +72,7 @@ class LinearizabilityChecker(Generic[State]):
     model: Model[State] | Specification[State]
     name: str = "linearizable"
     each: Each = map
+    knows_initial_state: ClassVar = True
 
     def check(self, history: History, budget: Budget) -> Verdict:
         return check(history, self.model, budget=budget, each=self.each)
@@ -103,8 +105,11 @@ def check(
     Raises:
         ForeignCall: The model does not know some call.
     """
-    budget = budget or Budget()
-    known = as_model(model)
+    judge = partial(_check, known=as_model(model), budget=budget or Budget(), each=each)
+    return after_initial_calls(history, judge)
+
+
+def _check(history: History, known: Model[State], budget: Budget, each: Each) -> Verdict:
     parts = {key: _Part(part) for key, part in history.by_key().items()}
     _require_known(history, known)
     judged: dict[str, KeyVerdict] = {}
@@ -138,11 +143,12 @@ def witness(
     happened.  The result is None as well if the budget ran out.
     """
     orders: dict[str, tuple[int, ...]] = {}
-    for key, part in history.by_key().items():
+    made_up = len(history.initial.calls)
+    for key, part in with_initial_calls(history).by_key().items():
         order = _order(part, as_model(model), budget or Budget())
         if order is None:
             return None
-        orders[key] = order
+        orders[key] = tuple(index - made_up for index in order if index >= made_up)
     return orders
 
 

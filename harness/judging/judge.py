@@ -9,6 +9,7 @@ from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.faults import check_faults
+from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.moments import in_time
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
@@ -25,7 +26,7 @@ def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
         BadInput: The history has calls that the checker's model does not know.
     """
     try:
-        return guarded(lambda: in_time(checker.check(history, budget), history))
+        return guarded(lambda: in_time(check_from_initial_state(checker, history, budget), history))
     except ForeignCall as error:
         raise BadInput(str(error)) from error
 

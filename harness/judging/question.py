@@ -112,7 +112,7 @@ class Question:
     is_initial_seen: bool = False
 
     def begun(self, history: History) -> History:
-        """Return ``history`` with an extra client that first writes each object's initial value.
+        """Return ``history`` with its initial state.
 
         Raises:
             BadInput: An initial value does not suit its object.

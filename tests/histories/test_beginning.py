@@ -9,6 +9,7 @@ from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import FORMS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
+from hearsay.harness.judging.judge import judge
 from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.notation import parse_history
@@ -48,8 +49,8 @@ def test_one_value_is_that_of_every_key() -> None:
     history = parse_history("0: read a -> 0 [0, 1]\n1: read b -> 0 [0, 1]")
     begun = with_beginning(history, 0, {"read", "write"})
     assert isinstance(check(begun, MODELS["register"](None)), Valid)
-    assert [op.index for op in begun.ops] == [0, 1, 2, 3]
-    assert begun.ops[1].completed < begun.ops[2].invoked
+    assert begun.ops == history.ops
+    assert begun.initial.contents == {"a": 0, "b": 0}
 
 
 def test_a_value_that_somebody_wrote_by_then_is_no_beginning() -> None:
@@ -70,7 +71,7 @@ def test_messages_that_nobody_sent_were_in_the_log_before() -> None:
     assert isinstance(KafkaChecker().check(history, Budget()), Invalid)
     assert first_seen(history) == {"x": (1, 2)}
     begun = with_beginning(history, first_seen(history), {"txn", "send", "poll"})
-    assert isinstance(KafkaChecker().check(begun, Budget()), Valid)
+    assert isinstance(judge(KafkaChecker(), begun, Budget()), Valid)
 
 
 def test_what_an_object_cannot_hold_is_refused() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, assert_never
+from typing import Any, ClassVar, assert_never
 
 from hearsay.checker.base import Budget, Model, has_values
 from hearsay.checker.errors import CheckerError
@@ -56,6 +56,7 @@ class WeakerChecker:
     condition: Condition
     staleness_max_ns: int = 0
     timed: bool = True
+    knows_initial_state: ClassVar = True
 
     @property
     def name(self) -> str:

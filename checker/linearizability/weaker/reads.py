@@ -37,8 +37,9 @@ Judge = Callable[["RegisterWrites", Op], str | None]
 class RegisterWrites:
     """An index of one register's writes, which tells when each value may have been current."""
 
-    def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
+    def __init__(self, ops: Sequence[Op], model: ValueModel, initial: Hashable) -> None:
         self._model = model
+        self._initial = initial
         self._by_value: dict[Hashable, list[Op]] = {}
         certain: list[Op] = []
         for op in ops:
@@ -65,7 +66,7 @@ class RegisterWrites:
         return [write for write in writes[:begun] if write is not op]
 
     def is_initial(self, op: Op) -> bool:
-        return self.seen(op) == self._model.initial
+        return self.seen(op) == self._initial
 
     def overwritten_at(self, write: Op | None) -> Nanos:
         """Return the time by which ``write`` was certainly overwritten, or ``FOREVER``.
@@ -162,8 +163,9 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
     """
     anomalies: list[Anomaly] = []
     free = 0
+    initial = _first_values(history, model)
     for key, part in history.by_key().items():
-        writes = RegisterWrites(part.ops, model)
+        writes = RegisterWrites(part.ops, model, initial.get(key, model.initial))
         for op in part.ops:
             if writes.seen(op) is None:
                 continue
@@ -173,6 +175,11 @@ def judge_reads(history: History, model: ValueModel, judge: Judge, kind: str) ->
                 anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
                 break
     return concluded(anomalies, _without({"reads concurrent with a write": free}, history))
+
+
+def _first_values(history: History, model: ValueModel) -> dict[str, Hashable]:
+    """Return the initial value of each key that has one of its own."""
+    return {call.key: model.installs(call, outcome) for call, outcome in history.initial.calls}
 
 
 def _without(exempt: Mapping[str, int], history: History) -> Observations:
@@ -195,8 +202,9 @@ def monotonic_reads(history: History, model: ValueModel) -> Verdict:
     """
     anomalies: list[Anomaly] = []
     first = unwritten = 0
+    initial = _first_values(history, model)
     for key, part in history.by_key().items():
-        writes = RegisterWrites(part.ops, model)
+        writes = RegisterWrites(part.ops, model, initial.get(key, model.initial))
         newest: dict[int, _Newest] = {}
         for op in part.ops:
             if writes.seen(op) is None:

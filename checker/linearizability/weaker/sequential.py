@@ -8,11 +8,12 @@ so this is a search with a budget, for histories of some hundreds of operations.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Generic
 
 from hearsay.checker.base import Budget, Inconsistent, Model, State, answers_in, has_values
+from hearsay.checker.initial_state import first_states
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Failed, Ok
@@ -32,7 +33,8 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     The order has all answered operations and some of the indeterminate ones.  An indeterminate
     operation is the last of its process, so it may come anywhere after the others of that process.
     """
-    search = _Search(history.ops, model, budget)
+    initial = first_states(history, model)
+    search = _Search(history.ops, model, initial, budget)
     answer = search.run()
     if answer is None:
         explored = len(search.seen)
@@ -40,8 +42,8 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     if answer:
         counted = f"{len(history.ops):,} ops of {len(search.programs):,} processes"
         return concluded((), answers_in(history), counted)
-    evidence = _minimal(history.ops, model, budget)
-    again = _Search(evidence.ops, model, budget)
+    evidence = _minimal(history.ops, model, initial, budget)
+    again = _Search(evidence.ops, model, initial, budget)
     again.run()
     return concluded((_anomaly(again, evidence),), answers_in(history))
 
@@ -55,8 +57,11 @@ class _At(Generic[State]):
 
 
 class _Search(Generic[State]):
-    def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
+    def __init__(
+        self, ops: Sequence[Op], model: Model[State], initial: Mapping[str, State], budget: Budget
+    ) -> None:
         self._model = model
+        self._initial = initial
         self._budget = budget
         self.cause = Cause.TIME_LIMIT
         self.seen: set[_At[State]] = set()
@@ -73,7 +78,7 @@ class _Search(Generic[State]):
     def run(self) -> bool | None:
         """Return whether the operations are sequentially consistent; None if the budget ran out."""
         first = self._settled(
-            _At((0,) * len(self.programs), (self._model.initial,) * len(self._keys))
+            _At((0,) * len(self.programs), tuple(self._initial[key] for key in self._keys))
         )
         work = [first]
         self.farthest = first
@@ -158,15 +163,20 @@ class _Search(Generic[State]):
 class _Oracle(Generic[State]):
     """Tells a ``Reduction`` whether a subset of the operations violates sequential consistency."""
 
-    def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
+    def __init__(
+        self, ops: Sequence[Op], model: Model[State], initial: Mapping[str, State], budget: Budget
+    ) -> None:
         self._ops = ops
+        self._initial = initial
         self._model = model
         self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
         self._work = 0
         self.left_open = False
 
     def is_bad(self, positions: Sequence[int]) -> bool:
-        search = _Search([self._ops[at] for at in positions], self._model, self._budget)
+        search = _Search(
+            [self._ops[at] for at in positions], self._model, self._initial, self._budget
+        )
         answer = search.run()
         self._work += len(positions) + len(search.seen)
         self.left_open |= answer is None
@@ -176,10 +186,12 @@ class _Oracle(Generic[State]):
         return self._work > _WORK_MAX or self._budget.deadline()
 
 
-def _minimal(ops: Sequence[Op], model: Model[State], budget: Budget) -> Reduced:
+def _minimal(
+    ops: Sequence[Op], model: Model[State], initial: Mapping[str, State], budget: Budget
+) -> Reduced:
     """Shrink ``ops``, which violate sequential consistency, as far as the budget allows."""
     possible = [op for op in ops if not isinstance(op.outcome, Failed)]
-    oracle = _Oracle(possible, model, budget)
+    oracle = _Oracle(possible, model, initial, budget)
     return Reduction(possible, _sources(possible, model), oracle).halved()
 
 
