@@ -155,6 +155,7 @@ def _seen_concurrently(  # noqa: PLR0917  One parameter for each column.
         invoked=point - chance.integers(1, spread, txns),
         completed=point + chance.integers(1, spread, txns),
         process=np.arange(txns) % CONCURRENCY,
+        session=np.arange(txns) % CONCURRENCY,
         outcome=np.zeros(txns, dtype=np.uint8),
         offset=offset,
         f=f,

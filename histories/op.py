@@ -31,6 +31,10 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     4. ``index`` is the position in invocation order, counted from 0.
 
     ``node`` is the node that was asked last, or "" if that is unknown.
+
+    In other tools' files a process may go on after a time-out. The timed-out call may still act at
+    any later time, so it gets a process of its own, and ``left_by`` names the process that made it.
+    It follows the earlier operations of that process, and does not precede the later ones.
     """
 
     index: int
@@ -40,6 +44,12 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     invoked: Nanos
     completed: Nanos
     node: str = ""
+    left_by: ProcessId | None = None
+
+    @property
+    def session(self) -> ProcessId:
+        """Return the process whose earlier operations precede this one."""
+        return self.process if self.left_by is None else self.left_by
 
 
 def answer_of(op: Op) -> Ok | None:
@@ -52,7 +62,7 @@ def precedes(earlier: Op, later: Op) -> bool:
 
     Operations of one process are compared by index, because their intervals may touch.
     """
-    if earlier.process == later.process:
+    if earlier.process == later.session:
         return earlier.index < later.index
     return earlier.completed < later.invoked
 

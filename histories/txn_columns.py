@@ -54,6 +54,7 @@ class TxnColumns:
         invoked: Shape (n,), nanoseconds, ascending.
         completed: Shape (n,), nanoseconds, ``FOREVER`` for an indeterminate operation.
         process: Shape (n,), the logical process.
+        session: Shape (n,), the process whose earlier transactions come first; see ``Op.session``.
         outcome: Shape (n,), ``OK``, ``FAILED`` or ``INFO``.
         offset: Shape (n + 1,); transaction t has the micro-operations from ``offset[t]`` to before
             ``offset[t + 1]``.
@@ -74,6 +75,7 @@ class TxnColumns:
     invoked: Int64s
     completed: Int64s
     process: Int64s
+    session: Int64s
     outcome: UInt8s
     offset: Int64s
     f: UInt8s
@@ -114,6 +116,7 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
         invoked=_longs(table.invoked),
         completed=_longs(table.completed),
         process=_longs(table.process),
+        session=_longs(table.session),
         outcome=_bytes(table.outcome),
         offset=_longs(table.offset),
         f=np.where(argument == NO_VERSION, READ, WRITE).astype(np.uint8),
@@ -133,7 +136,8 @@ class _Table:
     def __init__(self, lists: bool) -> None:
         self._lists = lists
         self.keys: dict[str, int] = {}
-        self.index, self.invoked, self.completed, self.process = (array("q") for _ in range(4))
+        self.index, self.invoked, self.completed = (array("q") for _ in range(3))
+        self.process, self.session = array("q"), array("q")
         self.offset = array("q", [0])
         self.outcome = bytearray()
         self.key, self.argument, self.version_key = (array("i") for _ in range(3))
@@ -154,6 +158,7 @@ class _Table:
             self.invoked.append(op.invoked)
             self.completed.append(op.completed)
             self.process.append(op.process)
+            self.session.append(op.session)
             self.outcome.append(_outcome_number(outcome))
             answers = iter(outcome.values) if type(outcome) is Ok else None
             if type(call) is Txn:

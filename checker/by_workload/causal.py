@@ -127,7 +127,7 @@ class _Order:
         self.ops.append(op)
         self.process.append(process)
         self.place.append(0 if before == _NOBODY else self.place[before] + 1)
-        self.before.append(before)
+        self.before.append(self.latest[self.processes.get(op.session, process)])
         self.latest[process] = number
         self.numbers[process, self.place[number]] = number
         return number

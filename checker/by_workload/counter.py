@@ -13,7 +13,7 @@ from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concl
 from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
-from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.op import FOREVER, Op, precedes
 
 _BITS_MAX: Final = 2**20
 """``_is_sum_of_some`` uses a bitmask for target sums below this limit, and otherwise a set."""
@@ -137,7 +137,7 @@ def _answers(part: History) -> Iterator[_Answer]:
     """Yield each value that a read or an increment returned, with the changes it may include.
 
     If an increment ends at the very moment at which another call begins, the two count as
-    concurrent.
+    concurrent, unless one process made both.
     """
     moments: list[tuple[int, int, Op]] = []
     for op in part.ops:
@@ -147,22 +147,28 @@ def _answers(part: History) -> Iterator[_Answer]:
         if op.completed != FOREVER:
             moments.append((op.completed, 1, op))
     ended = 0
-    open_changes: dict[int, int] = {}
+    open_changes: dict[int, tuple[Op, int]] = {}
     waiting: dict[int, _Answer] = {}
     for _, ends, op in sorted(moments, key=lambda moment: moment[:2]):
         by = op.call.by if isinstance(op.call, Increment) else 0
         if ends:
             if (answer := waiting.pop(op.index, None)) is not None:
                 yield answer
-            ended += open_changes.pop(op.index, 0)
+            ended += open_changes.pop(op.index, (op, 0))[1]
             continue
         if by:
             for other in waiting.values():
-                other.open.append(by)
+                if not precedes(other.op, op):
+                    other.open.append(by)
         if (value := _told(op)) is not None:
-            waiting[op.index] = _Answer(op, value, ended + by, list(open_changes.values()))
+            answer = waiting[op.index] = _Answer(op, value, ended + by)
+            for change, size in open_changes.values():
+                if precedes(change, op):
+                    answer.certain += size
+                else:
+                    answer.open.append(size)
         if by:
-            open_changes[op.index] = by
+            open_changes[op.index] = op, by
 
 
 def _told(op: Op) -> Value:

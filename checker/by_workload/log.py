@@ -20,7 +20,7 @@ from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concl
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, precedes
 from hearsay.histories.values import identity
 
 _SOURCE = "Herlihy & Wing 1990, for a log"
@@ -138,7 +138,7 @@ class _Log:
                     found = f"{describe_value(value)} is in {describe_key(self.key)}"
                     text = f"{found}, but nobody appended it"
                     yield self._anomaly("unexpected-entry", (op,), text)
-                elif name in first_sent and op.completed < first_sent[name].invoked:
+                elif name in first_sent and precedes(op, first_sent[name]):
                     text = f"{describe_value(value)} was read before it was appended"
                     yield self._anomaly("unexpected-entry", (op, first_sent[name]), text)
 
@@ -183,6 +183,7 @@ class _Log:
         found: list[Anomaly] = []
         missing: list[Op] = []
         last: tuple[int, Op] | None = None
+        own_last: dict[int, tuple[int, Op]] = {}
         ended = 0
         for op, batch in self.appends:  # In the order in which they were sent.
             while ended < len(acknowledged) and acknowledged[ended][0].completed < op.invoked:
@@ -196,11 +197,15 @@ class _Log:
             seen = [self.places[name] for name in batch if name in self.places]
             if not seen:
                 continue
-            if last is not None and last[0] > min(seen):
+            # A process's own last batch came before, even if it ended just as this one began.
+            due = (each for each in (last, own_last.get(op.session)) if each is not None)
+            overtaken = next((before for place, before in due if place > min(seen)), None)
+            own_last[op.process] = max(seen), op
+            if overtaken is not None:
                 text = (
                     "one entry was sent after another was acknowledged, yet comes first in the log"
                 )
-                found.append(self._anomaly("out-of-order", (last[1], op), text))
+                found.append(self._anomaly("out-of-order", (overtaken, op), text))
             if max(seen) < end:
                 # The log was read without a gap up to this batch, so earlier batches that are
                 # missing from it are lost.
@@ -222,7 +227,7 @@ class _Log:
         due = [
             op
             for op, batch in self.appends
-            if read and op.completed < read[-1].invoked
+            if read and precedes(op, read[-1])
             for _ in range(batch.count(EMPTY))
         ]
         if len(due) > len(self.empty):

@@ -129,7 +129,7 @@ def _broken_by_reads(
     reads, and ``appends`` with the appends that did not fail. All three must start empty.
     """
     for op in part.ops:
-        session = sessions.setdefault(op.process, _Session())
+        session = sessions.setdefault(op.session, _Session())
         match op.call:
             case Read() if isinstance(op.outcome, Ok):
                 names = _names(op.outcome.values[0])
@@ -223,6 +223,6 @@ def _anomaly(kind: str, key: str, evidence: tuple[Op, ...]) -> Anomaly:
         kind,
         _SOURCE,
         evidence,
-        f"process {evidence[-1].process} {what}",
+        f"process {evidence[-1].session} {what}",
         map(describe_op, sorted(evidence, key=lambda op: op.index)),
     )

@@ -256,6 +256,7 @@ def link_fans(
 
 def link_processes(
     process: Array,
+    session: Array,
     committed: Array,
     latest: Array,
     edges: int,
@@ -268,7 +269,7 @@ def link_processes(
     for t in range(len(process)):
         if committed[t] == 0:
             continue
-        before = latest[process[t]]
+        before = latest[session[t]]
         latest[process[t]] = t
         if before >= 0:
             src[edges] = before

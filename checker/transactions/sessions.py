@@ -11,7 +11,7 @@ cycle can be skipped.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hearsay.checker.transactions.anomalies import Finding
 from hearsay.checker.transactions.inference.base import Inferred
@@ -50,12 +50,14 @@ def broken_guarantees(inferred: Inferred, words: Words, rows: Iterable[int]) -> 
     sessions: dict[tuple[int, int], _Session] = {}
     reported: set[tuple[str, int, int]] = set()
     for row in rows:
-        process = int(columns.process[row])
+        process = int(columns.session[row])
         keys = dict.fromkeys(int(columns.key[m]) for m in words.micro_of(row))
         for key in keys:
             if inferred.unordered[key]:
                 continue
             session = sessions.setdefault((process, key), _Session())
+            if process != columns.process[row]:
+                session = replace(session)  # Later transactions need not follow this one.
             for guarantee, before, what in _violations(inferred, words, row, key, session):
                 if (guarantee, process, key) not in reported:
                     reported.add((guarantee, process, key))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.call import Indeterminate
@@ -39,9 +39,9 @@ def assemble(
 ) -> Assembled:
     """Pair invocations with completions, and return the resulting history.
 
-    If a process calls again after an indeterminate outcome it continues as a new process, because
-    the old call may still take effect. If a call stands for several operations (such as the
-    ``:drain`` of a queue), each operation after the first gets a new process.
+    If a process calls again after an indeterminate outcome, the old call gets a new process (see
+    ``Op.left_by``). So does each operation after the first, if a call stands for several (such as
+    the ``:drain`` of a queue).
 
     Args:
         entries: In the order of the file, without those of the nemesis.
@@ -120,30 +120,21 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
 
 
 def _operations(
-    spans: Iterable[_Span], form: Form, free: int, left_out: Counter[str]
+    spans: Sequence[_Span], form: Form, free: int, left_out: Counter[str]
 ) -> Iterator[Op]:
-    """Yield the operations for the calls in ``spans``.
-
-    A client continues as a new process after an indeterminate call. ``free`` is the first unused
-    process number.
-    """
-    successors: dict[int, int] = {}
-    retired: set[int] = set()
+    """Yield the operations for the calls in ``spans``.  ``free`` is the first unused process."""
+    last_calls = {asked.process: at for _, at, _, asked, _ in spans}
     index = 0
-    for began, _, ended, asked, answered in spans:
+    for began, at, ended, asked, answered in spans:
         for part, reading in enumerate(form.read(asked, answered)):
             if isinstance(reading, LeftOut):
                 left_out[reading.reason] += 1
                 continue
             call, outcome = reading
-            process = successors.get(asked.process, asked.process)
-            if part or process in retired:
-                process, free = free, free + 1
-                if not part:
-                    successors[asked.process] = process
+            process, left_by = asked.process, None
             is_open = isinstance(outcome, Indeterminate)
-            if is_open:
-                retired.add(process)
+            if part or (is_open and at != last_calls[process]):
+                process, left_by, free = free, ProcessId(process) if is_open else None, free + 1
             yield Op(
                 index=index,
                 process=ProcessId(process),
@@ -151,5 +142,6 @@ def _operations(
                 outcome=outcome,
                 invoked=Nanos(began),
                 completed=FOREVER if is_open else Nanos(ended),
+                left_by=left_by,
             )
             index += 1

@@ -30,7 +30,7 @@ def entries(*told: Said, times: Iterable[int | None] = ()) -> list[HistoryEntry]
     ]
 
 
-def test_a_process_that_goes_on_after_an_unknown_outcome_is_another() -> None:
+def test_a_process_that_goes_on_after_an_unknown_outcome_leaves_that_call_behind() -> None:
     # The call may still take effect while the process makes its next one.
     made = assemble(
         entries(
@@ -41,10 +41,10 @@ def test_a_process_that_goes_on_after_an_unknown_outcome_is_another() -> None:
         Registers(),
     )
     ops = made.history.ops
-    assert [(op.process, op.completed == FOREVER) for op in ops] == [
-        (7, True),
-        (8, False),
-        (8, False),
+    assert [(op.process, op.session, op.completed == FOREVER) for op in ops] == [
+        (8, 7, True),
+        (7, 7, False),
+        (7, 7, False),
     ]
     assert History.of(ops) == made.history
 

@@ -6,10 +6,11 @@ some write B has ended that began after A ended.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import accumulate
+from operator import attrgetter
 from typing import Final
 
 from hearsay.checker.base import ValueModel, answers_in
@@ -23,10 +24,11 @@ from hearsay.histories.notation import (
     describe_op,
     describe_outcome,
 )
-from hearsay.histories.op import FOREVER, Nanos, Op, answer_of
+from hearsay.histories.op import FOREVER, Nanos, Op, answer_of, precedes
 from hearsay.histories.quantities import describe_duration
 
 _START: Final = Nanos(-1)
+_INDEX: Final = attrgetter("index")
 _SOURCES: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
 """The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
 
@@ -41,6 +43,7 @@ class RegisterWrites:
         self._model = model
         self._initial = initial
         self._by_value: dict[Hashable, list[Op]] = {}
+        self._by_process: dict[int, list[Op]] = {}
         certain: list[Op] = []
         for op in ops:
             installed = model.installs(op.call, answer_of(op))
@@ -49,6 +52,7 @@ class RegisterWrites:
             self._by_value.setdefault(installed, []).append(op)
             if isinstance(op.outcome, Ok):
                 certain.append(op)
+                self._by_process.setdefault(op.process, []).append(op)
         self._starts = [op.invoked for op in certain]
         ends = (op.completed for op in reversed(certain))
         self._earliest_end = list(accumulate(ends, min))[::-1]
@@ -63,7 +67,7 @@ class RegisterWrites:
         """Return the writes of the value that ``op`` saw, if they began before ``op`` ended."""
         writes = self._by_value.get(self.seen(op), [])
         begun = bisect_right(writes, op.completed, key=lambda write: write.invoked)
-        return [write for write in writes[:begun] if write is not op]
+        return [write for write in writes[:begun] if write is not op and not precedes(op, write)]
 
     def is_initial(self, op: Op) -> bool:
         return self.seen(op) == self._initial
@@ -75,22 +79,37 @@ class RegisterWrites:
         """
         ended = _START if write is None else write.completed
         later = bisect_right(self._starts, ended)
-        return self._earliest_end[later] if later < len(self._starts) else FOREVER
+        by_anybody = self._earliest_end[later] if later < len(self._starts) else FOREVER
+        if write is None:
+            return by_anybody
+        # The next write of the same process may begin at the very instant at which this one ends.
+        own = self._by_process.get(write.process, [])
+        later = bisect_right(own, write.index, key=_INDEX)
+        return min(by_anybody, own[later].completed) if later < len(own) else by_anybody
 
     def fresh_until(self, op: Op) -> Nanos | None:
         """Return the last moment at which the value that ``op`` saw may have been current.
 
         Return None if the value has no possible source: neither a write nor the initial state.
         """
-        ends = [self.overwritten_at(write) for write in self.sources(op)]
+        own = self._by_process.get(op.process, [])
+        earlier = bisect_left(own, op.index, key=_INDEX)
+
+        def until(write: Op | None) -> Nanos:
+            # A process's own write is over before its next call begins, even at the same instant.
+            if earlier and (write is None or precedes(write, own[earlier - 1])):
+                return min(self.overwritten_at(write), Nanos(op.invoked - 1))
+            return self.overwritten_at(write)
+
+        ends = [until(write) for write in self.sources(op)]
         if self.is_initial(op):
-            ends.append(self.overwritten_at(None))
+            ends.append(until(None))
         return max(ends, default=None)
 
     def is_concurrent_with_a_write(self, op: Op) -> bool:
         """Return whether some write may have taken effect while ``op`` was going on."""
         return any(
-            write is not op and write.invoked <= op.completed and write.completed >= op.invoked
+            write is not op and not precedes(op, write) and not precedes(write, op)
             for writes in self._by_value.values()
             for write in writes
         )

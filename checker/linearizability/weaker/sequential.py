@@ -68,10 +68,18 @@ class _Search(Generic[State]):
         self.farthest: _At[State] | None = None
         programs: dict[int, list[Op]] = {}
         keys: dict[str, int] = {}
+        self._awaited: dict[int, tuple[int, int]] = {}
+        """For each op that its process left behind: that process's program, and its length then."""
         for op in ops:
             keys.setdefault(op.call.key, len(keys))
-            if not isinstance(op.outcome, Failed):
-                programs.setdefault(op.process, []).append(op)
+            if isinstance(op.outcome, Failed):
+                continue
+            if op.left_by in programs:
+                self._awaited[op.index] = (
+                    list(programs).index(op.session),
+                    len(programs[op.session]),
+                )
+            programs.setdefault(op.process, []).append(op)
         self.programs = list(programs.values())
         self._keys = keys
 
@@ -119,6 +127,9 @@ class _Search(Generic[State]):
         if done == len(program):
             return None
         op = program[done]
+        session, before = self._awaited.get(op.index, (number, 0))
+        if at.done[session] < before:
+            return None
         key = self._keys[op.call.key]
         outcome = op.outcome if isinstance(op.outcome, Ok) else None
         after = self._model.step(at.states[key], op.call, outcome)

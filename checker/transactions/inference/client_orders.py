@@ -25,9 +25,10 @@ def with_client_orders(inferred: Inferred) -> Graph:
     edges = len(graph.src)
     for whole, part in ((src, graph.src), (dst, graph.dst), (kind, graph.kind), (key, graph.key)):
         whole[:edges] = part
-    process = made_dense(columns.process)
-    latest = np.full(int(process.max(initial=0)) + 1, -1, dtype=np.int64)
-    edges = run.link_processes(process, committed, latest, edges, src, dst, kind, key)
+    both = made_dense(np.concatenate((columns.process, columns.session)))
+    process, session = np.split(both, 2)
+    latest = np.full(int(both.max(initial=0)) + 1, -1, dtype=np.int64)
+    edges = run.link_processes(process, session, committed, latest, edges, src, dst, kind, key)
     edges, nodes = run.link_realtime(
         columns.invoked,
         columns.completed,

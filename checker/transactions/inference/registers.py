@@ -26,7 +26,6 @@ from hearsay.checker.transactions.inference.base import (
     find_lost_updates,
     index_writes,
     link_fans,
-    made_dense,
     steps_of,
     surely_committed,
 )
@@ -294,12 +293,11 @@ def _touches(inferred: Inferred) -> Iterator[_Touch]:
 
 
 def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
-    process = made_dense(inferred.columns.process)
+    process, session = inferred.columns.process, inferred.columns.session
     latest: dict[tuple[int, int], int] = {}
     for touch in _touches(inferred):
-        place = int(process[touch.txn]), touch.key
-        before = latest.get(place, touch.first)
-        latest[place] = touch.last
+        before = latest.get((int(session[touch.txn]), touch.key), touch.first)
+        latest[int(process[touch.txn]), touch.key] = touch.last
         if before != touch.first:
             yield before, touch.first
 

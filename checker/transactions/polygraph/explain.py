@@ -186,7 +186,7 @@ class Reasons:
         for row in range(len(columns.index) if self._commit else 0):
             self._add((row, 0), _Edge((row, 1), "", is_known_of=False))
         for one, other in combinations(range(len(columns.index)), 2):
-            if PROCESS not in without and columns.process[one] == columns.process[other]:
+            if PROCESS not in without and columns.process[one] == columns.session[other]:
                 why = f"{_order(one, other)} in process {columns.process[one]}"
                 step = _step(one, other, PROCESS, -1)
                 edge = _Edge((other, 0), why, is_known_of=True, step=step)

@@ -49,6 +49,7 @@ def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: boo
         invoked=columns.invoked[rows],
         completed=columns.completed[rows],
         process=columns.process[rows],
+        session=columns.session[rows],
         outcome=columns.outcome[rows],
         offset=np.append(0, np.append(0, number)[columns.offset[rows + 1]]).astype(np.int64),
         f=columns.f[micro],

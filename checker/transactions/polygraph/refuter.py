@@ -46,7 +46,7 @@ class TransactionRefuter:
         self._known = self._read.copy()
         self._known[-1, :-1] = 1  # Every transaction sees the initial state.
         if PROCESS not in demand.without:
-            same = columns.process[:, None] == columns.process
+            same = columns.process[:, None] == columns.session
             self._known[:-1, :-1] |= np.triu(same, 1)
         if REALTIME not in demand.without:
             self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked

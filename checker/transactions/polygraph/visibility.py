@@ -82,7 +82,11 @@ def knows_no_better(
     if lists:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
     chains = chains_of(inferred, run)
-    if chains.count and chains.count * CHAINED_FROM <= accesses.txns:
+    process = (graph.kind == PROCESS) & sessions
+    followers = graph.dst[process]
+    # A session that branches at a time-out does not fit into one chain.
+    branches = (inferred.columns.process[followers] != inferred.columns.session[followers]).any()
+    if not branches and chains.count and chains.count * CHAINED_FROM <= accesses.txns:
         # Suppose first that each transaction knew of all earlier ones of its client. A history
         # that passes this stricter check also passes the exact one.
         later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
@@ -91,8 +95,7 @@ def knows_no_better(
         answer = _judged(clocks, polygraph, [client], budget, run, converges=converges)
         if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
             return answer
-    process = (graph.kind == PROCESS) & sessions
-    src, dst = _joined([read, (graph.src[process], graph.dst[process])])
+    src, dst = _joined([read, (graph.src[process], followers)])
     run = engine(len(src) * (8 + accesses.txns // 64))
     bits = Bits(accesses, src, dst, run)
     return _judged(bits, polygraph, [], budget, run, converges=converges)
