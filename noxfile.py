@@ -14,6 +14,8 @@ from pathlib import Path
 
 import nox
 
+from hearsay.harness.operating_system import cores
+
 nox.options.sessions = ["lint", "tests"]
 nox.options.default_venv_backend = "none"
 
@@ -24,7 +26,7 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
-WAITING = ("-n", str(len(os.sched_getaffinity(0)) * 3 // 2))
+WAITING = ("-n", str(cores() * 3 // 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")

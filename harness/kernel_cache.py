@@ -10,6 +10,9 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import stat
+from collections.abc import Iterator
+from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
 from typing import Final
@@ -18,6 +21,7 @@ _ROOT: Final = Path(__file__).resolve().parents[1]
 _PACKAGES: Final = ("checker", "histories")
 _DIRECTORY: Final = ".kernels"
 _VARIABLE: Final = "NUMBA_CACHE_DIR"
+_DIGEST: Final = re.compile(r"[0-9a-f]{16}")
 _IMPORT: Final = re.compile(rb"^from hearsay\.([\w.]+) import (\([^)]*\)|.*)", re.MULTILINE)
 _CONSTANT: Final = re.compile(rb"\b[A-Z][A-Z\d_]+\b")
 
@@ -26,18 +30,68 @@ def use_kernel_cache(root: Path = _ROOT) -> None:
     """Set the cache directory for this process and its children; call it before importing numba.
 
     The directory is named after a hash of the kernels' source files, which takes a few milliseconds
-    to compute. Do nothing if the user has set NUMBA_CACHE_DIR, or if ``root`` cannot be written.
+    to compute. It lies in the first of these places that can be written: ``root``, the user's cache
+    folder, the folder for temporary files. If there is none, each process compiles what it needs.
+    Do nothing if the user has set NUMBA_CACHE_DIR.
     """
     if _VARIABLE in os.environ:
         return
-    directory = root / _DIRECTORY / _digest(root)
-    if not directory.is_dir():
-        try:
-            shutil.rmtree(directory.parent, ignore_errors=True)
-            directory.mkdir(parents=True, exist_ok=True)
-        except OSError:
-            return
-    os.environ[_VARIABLE] = str(directory)
+    digest = _digest(root)
+    for folder in _folders(root):
+        with suppress(OSError):
+            directory = folder / digest
+            if not directory.is_dir():
+                directory.mkdir(parents=True, exist_ok=True)
+                _remove_other_versions(directory)
+            if os.access(directory, os.W_OK):
+                os.environ[_VARIABLE] = str(directory)
+                return
+    _do_without_cache()
+
+
+def _folders(root: Path) -> Iterator[Path]:
+    """Yield the folders that may hold the caches of the installation at ``root``, best first."""
+    yield root / _DIRECTORY
+    installation = blake2b(bytes(root), digest_size=8).hexdigest()
+    # ``Path.home`` would raise an error for a user without a home.
+    cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111
+    temporary = os.environ.get("TMPDIR") or "/tmp"  # noqa: S108  ``_claim`` makes it safe.
+    for folder in (Path(cache, "hearsay"), Path(temporary, f"hearsay-{os.geteuid()}")):
+        if folder.is_absolute() and _claim(folder):
+            yield folder / f"kernels-{installation}"
+
+
+def _claim(folder: Path) -> bool:
+    """Create ``folder`` if it is missing; return whether no other user can have written to it.
+
+    Numba executes what it finds in its cache, so another user's folder or link must not be used.
+    """
+    user = os.geteuid()
+    try:
+        if not folder.parent.exists() and folder.parent.parent.stat().st_uid == user:
+            folder.parent.mkdir(mode=0o700, exist_ok=True)
+        if folder.parent.stat().st_uid not in {user, 0}:
+            return False
+        folder.mkdir(mode=0o700, exist_ok=True)
+        status = folder.lstat()
+    except OSError:
+        return False
+    return stat.S_ISDIR(status.st_mode) and status.st_uid == user and not status.st_mode & 0o022
+
+
+def _remove_other_versions(directory: Path) -> None:
+    if directory.parent.is_symlink():
+        return
+    for other in directory.parent.iterdir():
+        if other != directory and _DIGEST.fullmatch(other.name):
+            shutil.rmtree(other, ignore_errors=True)  # This refuses to follow a link.
+
+
+def _do_without_cache() -> None:
+    """Make numba ignore ``cache=True``, which is an error if it finds no place to write to."""
+    from numba.core.dispatcher import Dispatcher  # noqa: PLC0415  It is slow to import.
+
+    Dispatcher.enable_caching = lambda _: None
 
 
 def _digest(root: Path) -> str:

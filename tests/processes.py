@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from hearsay.harness.wall_clock import deadline_after
+from hearsay.system_under_test.processes.linux import pidfd_open
 
 ROOT = Path(__file__).parents[1]
 TIMEOUT_S = 120
@@ -46,7 +47,7 @@ def eventually(holds: Callable[[], bool]) -> None:
 def wait_until_dead(*pids: int) -> None:
     for pid in pids:
         try:
-            descriptor = os.pidfd_open(pid)
+            descriptor = pidfd_open(pid)
         except ProcessLookupError:
             continue
         readable, _, _ = select.select([descriptor], [], [], TIMEOUT_S)

@@ -274,7 +274,7 @@ class CampaignDirectory:
             written = os.write(self._records, line)
             if written < len(line):
                 raise EnvironmentFailure(f"{self.records}: the disk is full")
-            os.fdatasync(self._records)
+            os.fsync(self._records)
 
     def write(self, path: Path, data: bytes) -> None:
         """Write a file atomically; raise ``EnvironmentFailure`` if that fails."""

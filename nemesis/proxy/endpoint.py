@@ -16,6 +16,9 @@ they could be megabytes. The limit is not exact: the buffer may still take a who
 to 64 KiB.
 """
 
+_TCP_NOTSENT_LOWAT: Final = 25
+"""Linux's number for that option.  conda-forge's builds of Python have no name for it."""
+
 _LINGER_NOT: Final = struct.pack("ii", 1, 0)
 
 
@@ -46,7 +49,7 @@ class Endpoint:
         self.closed = False
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_MAX)
+        sock.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, UNSENT_MAX)
 
     @property
     def socket(self) -> socket.socket:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import os
+import select
 import signal
 import sys
+import threading
 from collections.abc import Callable
 from typing import Final
 
@@ -16,6 +18,7 @@ from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_CHILD_SUBREAPER: Final = 36
+_WATCH_INTERVAL_S: Final = 0.2
 
 
 PARENT_HELP: Final = "process ID of the parent; end when the parent ends"
@@ -26,16 +29,25 @@ def die_with_parent(parent: int) -> None:
     """Ask the kernel to kill this process when process ``parent``, which started it, ends.
 
     The signal is SIGKILL, because it also ends a stopped process. The kernel sends it when the
-    *thread* that started us ends, so the parent must start us from a long-lived thread.
+    *thread* that started us ends, so the parent must start us from a long-lived thread. Only Linux
+    offers this; elsewhere a thread watches the parent.
 
     Raises:
         LiveError: The ``prctl`` call failed, or ``parent`` has already ended.
     """
     libc = ctypes.CDLL(None, use_errno=True)
-    if libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL)) != 0:
+    if not hasattr(libc, "prctl"):
+        threading.Thread(target=_watch_parent, args=(parent,), daemon=True).start()
+    elif libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL)) != 0:
         raise LiveError(f"cannot set the parent-death signal: {os.strerror(ctypes.get_errno())}")
     if os.getppid() != parent:
         raise LiveError(f"process {parent} is not the parent, or has already ended")
+
+
+def _watch_parent(parent: int) -> None:
+    while os.getppid() == parent:
+        select.select([], [], [], _WATCH_INTERVAL_S)
+    os.kill(os.getpid(), signal.SIGKILL)
 
 
 def adopt_orphans() -> None:

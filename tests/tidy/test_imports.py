@@ -71,6 +71,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     | frozenset({"distributed", "pyarrow"}),
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
     "hearsay.harness.systems.bundled": frozenset({"hearsay", "psycopg", "pymysql", "redis"}),
+    "hearsay.harness.kernel_cache": frozenset({"numba"}),
     "hearsay.harness.pytest_plugin": frozenset({"hearsay.harness", "pytest"}),
     "hearsay.harness.systems.gossip_raft.calls": frozenset(
         {"hearsay.nemesis", "hearsay.protos", RUNTIME, "google.protobuf"}

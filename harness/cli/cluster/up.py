@@ -15,6 +15,7 @@ from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.files import writing
 from hearsay.harness.limits import not_a_bug
+from hearsay.harness.operating_system import require_linux
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
@@ -52,6 +53,7 @@ def up(
         BadInput: An option or the configuration file is wrong.
         EnvironmentFailure: A port is taken, or a process does not start.
     """
+    require_linux()
     if bug is not None and bug not in CATALOGUE:
         raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
     if tls and configuration is not None:
@@ -86,6 +88,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
     A node with no data may have lost its disk, and with it a vote that it cast (PROTOCOL rule 12).
     So if the cluster has already held an election, such a node catches up before it votes.
     """
+    require_linux()
     with writing(data), as_command_errors():
         known, node = known_cluster(configuration, data), NodeId(name)
         known.node_config(node)
@@ -106,6 +109,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
 
 def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
     """Run the HTTP gateway until Ctrl-C.  Raises the same errors as ``up``."""
+    require_linux()
     with writing(data), as_command_errors():
         known = known_cluster(configuration, data)
         if known.gateway is None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -44,6 +43,7 @@ from hearsay.harness.cli.terminal import Terminal, screen_width
 from hearsay.harness.cli.words import COLOURS, SCREEN_ROWS, in_rows, rows_of
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
+from hearsay.harness.operating_system import cores
 from hearsay.harness.wall_clock import utc_now
 from hearsay.harness.web.campaign_page import page, sentence
 from hearsay.histories.quantities import counted
@@ -109,7 +109,7 @@ def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
 def _workers(
     chosen: CampaignOptions, place: WorkerSettings, meanwhile: Callable[[], None]
 ) -> LocalWorkers | DaskWorkers:
-    jobs = chosen.jobs or len(os.sched_getaffinity(0))
+    jobs = chosen.jobs or cores()
     if not chosen.dask and chosen.scheduler is None:
         return LocalWorkers(place, jobs, meanwhile)
     try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -16,6 +15,7 @@ from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode, worst
 from hearsay.harness.exploration.explorers import Trial
 from hearsay.harness.limits import seeds_of
+from hearsay.harness.operating_system import cores
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.simulated.run import Plan, branched, read_plan, simulate
 from hearsay.harness.workers import Crew
@@ -49,7 +49,7 @@ def try_futures(
         raise BadInput(f"--then: {error}") from error
     command = ("hearsay", "replay", run.path.name, "--until", str(until_s), "--then")
     trials = (Trial(seed, branched(plan, round(until_s * 1e9), seed)) for seed in seeds)
-    jobs = min(jobs or len(os.sched_getaffinity(0)), len(seeds))
+    jobs = min(jobs or cores(), len(seeds))
     with interrupted_once(), Crew(partial(_judge, command, store, arguments), jobs) as crew:
         results = _in_order(crew.spread(trials), seeds)
         interrupted = show(console, results, len(seeds), tally)

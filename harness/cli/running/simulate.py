@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -43,6 +42,7 @@ from hearsay.harness.exploration.explorers import Trial, explore, explorer_of
 from hearsay.harness.exploration.swarm import draw_plan
 from hearsay.harness.judged_run import judged_simulated
 from hearsay.harness.limits import seeds_of
+from hearsay.harness.operating_system import cores
 from hearsay.harness.run.options import GivenOptions, as_arguments
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.run.verdict_file import read_verdicts, sentence, word
@@ -171,7 +171,7 @@ def run_seeds(chosen: SimulateOptions, store: Path, arguments: tuple[str, ...]) 
     console = Terminal()
     seeds, explorer_kind = chosen.range(), explorer_of(chosen.explore)
     draw_plan(seeds[0], chosen.given)  # Reports impossible options before anything runs.
-    jobs = min(chosen.jobs or len(os.sched_getaffinity(0)), len(seeds))
+    jobs = min(chosen.jobs or cores(), len(seeds))
     if remark := remark_on_one_seed(chosen.seeds):
         console.print(remark)
     clock, tally = RunClock(), SeedTotals()

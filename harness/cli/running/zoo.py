@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -32,6 +31,7 @@ from hearsay.harness.exploration.directed import judged
 from hearsay.harness.exploration.explorers import PrioritySearch, explorer_of
 from hearsay.harness.files import writing
 from hearsay.harness.limits import not_a_bug
+from hearsay.harness.operating_system import cores
 from hearsay.harness.shrinking.regression import (
     read_regression,
     read_steps,
@@ -96,7 +96,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
             _write(chosen.json, live)
         return code
     items = [(bug, number) for bug in bugs for number in range(chosen.hunts)]
-    jobs = min(chosen.jobs or len(os.sched_getaffinity(0)), len(items))
+    jobs = min(chosen.jobs or cores(), len(items))
     budget = HuntBudget(runs_max=chosen.runs, seconds_max=chosen.seconds)
     hunts = _spread(console, "hunting", partial(_hunt, budget, chosen.explore), items, jobs)
     rows = rows_of(hunts)

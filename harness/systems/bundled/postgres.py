@@ -114,11 +114,12 @@ class Postgres(System):
         server += ["-c", "recovery_init_sync_method=syncfs"]
         server += ["-c", "deadlock_timeout=50ms"]  # Abort a deadlock before its clients time out.
         if node.name == next(iter(node.members)):
-            node.run(find_program("initdb", package="postgresql"), "-D", data, "-A", "trust", "-N")
+            initdb = find_program("initdb", package="postgresql")
+            node.run(initdb, "-D", data, "-Upostgres", "-Atrust", "-EUTF8", "--no-locale", "-N")
             return server
         copy = find_program("pg_basebackup", package="postgresql")
-        host, port = self.primary_of(node).split(":")
-        return ["sh", "-c", f'{COPY}; shift; exec "$@"', copy, f"host={host} port={port}", *server]
+        primary = f"postgresql://postgres@{self.primary_of(node)}"
+        return ["sh", "-c", f'{COPY}; shift; exec "$@"', copy, primary, *server]
 
     def connect(self, node: Node) -> Client:
         return Client(node, self.primary_of(node), self.isolation, self.reads)

@@ -18,6 +18,7 @@ from typing import Any, Final
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import with_promise
 from hearsay.harness.limits import not_one_of
+from hearsay.harness.operating_system import require_linux
 from hearsay.harness.run.options import OPTIONS, RunOptions
 from hearsay.harness.systems.own.interface.settings import with_settings
 from hearsay.harness.systems.own.interface.system import System, overrides
@@ -58,7 +59,9 @@ def prepare(
     Raises:
         BadInput: The system cannot be loaded, is incomplete, or does not support a planned fault;
             or what it promises does not fit the workload.
+        EnvironmentFailure: This machine cannot make live runs.
     """
+    require_linux()
     if config.system is None:
         return None, config
     system = with_settings(given or load_system(config.system), config.settings)

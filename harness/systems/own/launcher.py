@@ -27,6 +27,7 @@ import msgspec
 
 from hearsay.harness.systems.own.interface.node import as_user
 from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.processes.linux import memfd_create, pidfd_open, pidfd_send_signal
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say_ready
 from hearsay.system_under_test.processes.owner import read_as_owner
 
@@ -61,7 +62,7 @@ def main() -> None:
         environment[MARK] = f"{options.parent}.{program}"
         _leave_guard(program, options.parent, options.listens)
         adopt_orphans()  # Done earlier, this would make the guard a child of the program.
-        os.dup2(os.memfd_create(f"{MARK}={environment[MARK]}"), 0)
+        os.dup2(memfd_create(f"{MARK}={environment[MARK]}"), 0)
         os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
         os.chdir(options.directory)
         if options.user is not None:
@@ -104,13 +105,13 @@ def _guard(program: int, harness: int, address: tuple[str, int]) -> None:
     try:
         # A program that changes its user no longer gets a signal when its parent ends.  These
         # descriptors always notify the guard when the program or the harness ends.
-        program_end, harness_end = os.pidfd_open(program), os.pidfd_open(harness)
+        program_end, harness_end = pidfd_open(program), pidfd_open(harness)
     except ProcessLookupError:
         _kill(program)
     else:
         _watch(program_end, harness_end, address)
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(program_end, signal.SIGKILL)
+            pidfd_send_signal(program_end, signal.SIGKILL)
     if killed := _sweep(program, f"{MARK}={harness}.{program}".encode()):
         numbers = ", ".join(map(str, sorted(killed)))
         sys.stderr.write(

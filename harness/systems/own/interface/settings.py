@@ -6,6 +6,7 @@ They are the attributes that the class of the system declares with a type and a 
 from __future__ import annotations
 
 import copy
+import inspect
 import typing
 from collections.abc import Mapping
 from enum import Enum
@@ -35,7 +36,7 @@ def options_of(system: System) -> dict[str, Any]:
             raise BadInput(
                 f"--system: a type annotation of {kind.__name__} is wrong: {error}"
             ) from error
-        for name in vars(kind).get("__annotations__", {}):
+        for name in inspect.get_annotations(kind):
             is_own = not name.startswith("_") and not hasattr(System, name)
             if is_own and hasattr(system, name) and get_origin(types[name]) is not ClassVar:
                 found[name] = types[name]

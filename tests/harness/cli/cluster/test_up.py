@@ -22,6 +22,7 @@ from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membershi
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
 from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.linux import pidfd_open
 from tests.harness.cli.hearsay import command, hearsay, hearsay_here
 from tests.processes import TIMEOUT_S, eventually, wait_until_dead
 
@@ -45,7 +46,7 @@ def cluster_up(data: Path, *arguments: str | Path) -> Iterator[tuple[subprocess.
             assert up.stdout is not None
             said = next(line for line in up.stdout if line.startswith("gateway"))
             yield up, said.split()[1]
-            descriptors = [os.pidfd_open(child) for child in children_of(up.pid)]
+            descriptors = [pidfd_open(child) for child in children_of(up.pid)]
             assert descriptors
             up.send_signal(signal.SIGINT)
             assert up.wait(STOP_TIMEOUT_S) == 0

@@ -1,0 +1,43 @@
+"""Make the system calls of Linux that some builds of Python lack, through the C library.
+
+Python offers a call only if the headers that it was built with know it.  conda-forge builds with
+old headers, so its ``os`` has no ``memfd_create`` and no ``pidfd_open``, whatever the kernel has.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+from typing import Final
+
+# Calls that were added since Linux 5.1 have the same number on every common architecture.
+_PIDFD_SEND_SIGNAL: Final = 424
+_PIDFD_OPEN: Final = 434
+_MFD_CLOEXEC: Final = 1
+
+
+def memfd_create(name: str) -> int:
+    """Create an empty file in memory, and return its descriptor; raise ``OSError`` on failure."""
+    return _call("memfd_create", os.fsencode(name), _MFD_CLOEXEC)
+
+
+def pidfd_open(pid: int) -> int:
+    """Return a descriptor that becomes readable when the process ``pid`` ends.
+
+    Raises:
+        OSError: There is no such process (``ProcessLookupError``), or Linux is older than 5.3.
+    """
+    return _call("syscall", _PIDFD_OPEN, pid, 0)
+
+
+def pidfd_send_signal(pidfd: int, number: int) -> None:
+    """Send a signal to the process of ``pidfd``; raise ``ProcessLookupError`` if it has ended."""
+    _call("syscall", _PIDFD_SEND_SIGNAL, pidfd, number, 0, 0)
+
+
+def _call(function: str, *arguments: int | bytes) -> int:
+    words = (ctypes.c_long(one) if isinstance(one, int) else one for one in arguments)
+    answer: int = ctypes.CDLL(None, use_errno=True)[function](*words)
+    if answer < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return answer
