@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from threading import get_ident
 from typing import TypeVar
 
 import msgspec
@@ -21,6 +23,21 @@ def writing(path: Path, failure: type[HarnessError] = EnvironmentFailure) -> Ite
         yield
     except OSError as error:
         raise failure(f"{path}: {error.strerror}") from error
+
+
+def replace_file(path: Path, data: bytes) -> None:
+    """Write a file atomically.  If ``path`` is a link, replace the link and leave its target alone.
+
+    Raises:
+        OSError: The file cannot be written; an older one is then unchanged.
+    """
+    temporary = path.with_name(f".hearsay.{os.getpid()}.{get_ident()}")
+    try:
+        temporary.unlink(missing_ok=True)
+        temporary.write_bytes(data)
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)
 
 
 def read_json(path: Path, kind: type[Value], version_max: int | None = None) -> Value:

@@ -24,7 +24,7 @@ from hearsay.harness.campaign.spec import Spec
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.files import read_json, writing
+from hearsay.harness.files import read_json, replace_file, writing
 
 SCHEMA_VERSION: Final = 1
 
@@ -246,8 +246,10 @@ class CampaignDirectory:
         """Read all records.  If a crash left the last line incomplete, remove it from the file.
 
         Raises:
-            BadInput: Another line is malformed.
+            BadInput: Another line is malformed, or the file is a link.
         """
+        if self.records.is_symlink():
+            raise BadInput(f"{self.records}: is a link; use --fresh to start the campaign anew")
         findings = Findings()
         try:
             data = self.records.read_bytes()
@@ -278,10 +280,8 @@ class CampaignDirectory:
 
     def write(self, path: Path, data: bytes) -> None:
         """Write a file atomically; raise ``EnvironmentFailure`` if that fails."""
-        temporary = path.with_name(f".{path.name}.{os.getpid()}")
         with writing(path):
-            temporary.write_bytes(data)
-            temporary.replace(path)
+            replace_file(path, data)
 
 
 class InUse(EnvironmentFailure):

@@ -8,7 +8,7 @@ from pathlib import Path
 from hearsay.checker.raft.life import cluster_life
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.harness.errors import ReportError
-from hearsay.harness.files import writing
+from hearsay.harness.files import replace_file, writing
 from hearsay.harness.report.data import CheckResult, ReportData
 from hearsay.harness.report.page import render
 from hearsay.histories.cluster.event import Note
@@ -61,5 +61,5 @@ def write_file_report(
     )
     report = file.with_name(f"{file.name}.report.html")
     with writing(report, ReportError):
-        report.write_text(page, encoding="utf-8", errors="xmlcharrefreplace")
+        replace_file(report, page.encode("utf-8", "xmlcharrefreplace"))
     return report

@@ -9,7 +9,7 @@ from typing import Final
 
 from hearsay.checker.verdict import Invalid
 from hearsay.harness.errors import ReportError
-from hearsay.harness.files import writing
+from hearsay.harness.files import replace_file, writing
 from hearsay.harness.judging.analysis import Analysis
 from hearsay.harness.judging.diagnosis import Diagnosis
 from hearsay.harness.report.data import CheckResult, ReportData, span_of
@@ -140,7 +140,7 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
         )
     )
     with writing(run.report, ReportError):
-        run.report.write_text(page, encoding="utf-8", errors="xmlcharrefreplace")
+        replace_file(run.report, page.encode("utf-8", "xmlcharrefreplace"))
 
 
 def communication(run: RunDirectory, analysis: Analysis) -> Communication:

@@ -24,7 +24,7 @@ from hearsay.harness.files import read_json
 from hearsay.harness.run.store import CAMPAIGNS, RunDirectory
 from hearsay.harness.wall_clock import utc_now
 
-FILE_NAME: Final = ".index.sqlite"
+FILE_NAME: Final = ".hearsay-index.sqlite"
 LAYOUT: Final = 5
 """The schema version of the SQLite table of runs. A table of another version is rebuilt."""
 
@@ -282,7 +282,7 @@ def _opened(root: Path) -> sqlite3.Connection:
     """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
-    for attempt in (1, 2) if may_write else ():
+    for attempt in (1, 2) if may_write and not path.is_symlink() else ():
         try:
             return _laid_out(sqlite3.connect(path, timeout=_BUSY_SECONDS, check_same_thread=False))
         except sqlite3.OperationalError:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.harness.errors import EnvironmentFailure
-from hearsay.harness.run.index import RunFilter, RunIndex, RunSummary
+from hearsay.harness.run.index import UNREADABLE, RunFilter, RunIndex, RunSummary
 from hearsay.harness.run.store import RunDirectory, RunStore
 from hearsay.harness.wall_clock import utc_now
 
@@ -24,7 +24,7 @@ def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list
     """Delete the runs that match the filter ``which``, the oldest first, and return them.
 
     Failed runs are deleted only if the filter names their verdict.  Runs in progress are never
-    deleted.
+    deleted, nor is anything that Hearsay did not make (see ``RunDirectory.is_ours``).
 
     Args:
         keep: Keep this many of the latest matching runs.
@@ -36,7 +36,9 @@ def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list
     store, deleted = RunStore(root), []
     with closing(RunIndex(root)) as index:
         index.refresh()
-        size = index.size()
+        unreadable = index.search(RunFilter(verdict=UNREADABLE))
+        foreign = (run for run in unreadable if not RunDirectory(root / run.name).is_ours())
+        size = index.size() - sum(run.size for run in foreign)
         for run in reversed(index.search(which)[keep:]):
             if size <= size_max:
                 break
@@ -52,6 +54,8 @@ def prune(root: Path, which: RunFilter, *, keep: int, size_max: int = 0) -> list
 
 
 def _can_go(directory: RunDirectory, run: RunSummary, which: RunFilter) -> bool:
+    if not directory.is_ours():
+        return False
     if directory.verdict.exists():
         return run.verdict in ("valid", which.verdict)
     latest = max((file.st_mtime for file in directory.files()), default=0.0)

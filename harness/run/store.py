@@ -6,7 +6,7 @@
       run.json  schedule.json  journal.jsonl  nodes/  verdict.json  report.html
     runs/campaigns/                     files of ``hearsay.harness.campaign``
     runs/latest, runs/latest-failed     links, replaced atomically
-    runs/.index.sqlite                  ``hearsay.harness.run.index``; can be deleted at any time
+    runs/.hearsay-index.sqlite          ``hearsay.harness.run.index``; can be deleted at any time
 """
 
 from __future__ import annotations
@@ -101,13 +101,22 @@ class RunDirectory:
                 with suppress(FileNotFoundError):
                     yield os.lstat(f"{folder}/{name}")
 
+    def is_ours(self) -> bool:
+        """Return whether Hearsay made this folder: it is no link, and its ``run.json`` parses."""
+        try:
+            self.read_record()
+        except BadInput:
+            return False
+        return not any(path.is_symlink() for path in (self.record, self.path, self.path.parent))
+
     def drop_data(self) -> None:
-        """Delete what the nodes of a user's system have written, except for their logs."""
-        for entry in self.nodes.glob("*/*"):
-            if entry.is_dir() and not entry.is_symlink():
-                shutil.rmtree(entry, ignore_errors=True)
-            elif entry.suffix != ".log":
-                entry.unlink(missing_ok=True)
+        """Delete what the nodes of a user's system have written, but no log and nothing linked."""
+        for node in _entries(self.nodes):
+            for entry in _entries(node):
+                if _is_folder(entry):
+                    shutil.rmtree(entry, ignore_errors=True)
+                elif entry.suffix != ".log":
+                    entry.unlink(missing_ok=True)
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
@@ -173,7 +182,7 @@ class RunStore:
         try:
             parent.mkdir(parents=True, exist_ok=True)
             place = make_unique(parent, run.path.name).resolve()
-            shutil.copytree(run.path, place, dirs_exist_ok=True)
+            shutil.copytree(run.path, place, symlinks=True, dirs_exist_ok=True)
             shutil.rmtree(run.path)
         except OSError as error:
             raise EnvironmentFailure(
@@ -188,14 +197,16 @@ class RunStore:
         """Delete a run; if ``latest`` or ``latest-failed`` pointed to it, move the link.
 
         ``latest`` moves to the newest remaining run, and ``latest-failed`` to the newest failed
-        one. A link is removed if there is no such run.
+        one. A link is removed if there is no such run. A folder that is not ours is left alone.
         """
+        if not run.is_ours():
+            return
         shutil.rmtree(run.path, ignore_errors=True)
         for name in (LATEST, LATEST_FAILED):
             link = self.root / name
             if link.is_symlink() and not link.exists():
                 link.unlink(missing_ok=True)
-                left = reversed(list(self.runs()))
+                left = filter(RunDirectory.is_ours, reversed(list(self.runs())))
                 newest = next((one for one in left if name == LATEST or one.has_failed()), None)
                 if newest is not None:
                     self._link(name, newest)
@@ -237,10 +248,21 @@ class RunStore:
 
     def _link(self, name: str, run: RunDirectory) -> None:
         link = self.root / name
+        if link.exists() and not link.is_symlink():
+            return  # Somebody else's file or folder has this name.
         temporary = self.root / f".{name}.{os.getpid()}.{get_ident()}"
         temporary.unlink(missing_ok=True)
         temporary.symlink_to(os.path.relpath(run.path, self.root.resolve()))
         temporary.replace(link)
+
+
+def _is_folder(path: Path) -> bool:
+    return path.is_dir() and not path.is_symlink()
+
+
+def _entries(path: Path) -> list[Path]:
+    """Return the contents of a folder, or nothing if ``path`` is a link or a file."""
+    return list(path.iterdir()) if _is_folder(path) else []
 
 
 def _require_room(folder: Path) -> None:

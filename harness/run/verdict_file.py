@@ -21,7 +21,7 @@ from hearsay.checker.verdict import (
     combine,
 )
 from hearsay.harness.errors import BadInput
-from hearsay.harness.files import read_json
+from hearsay.harness.files import read_json, replace_file
 
 SCHEMA_VERSION: Final = 1
 
@@ -77,7 +77,7 @@ def sentence(verdict: Verdict) -> str:
 
 
 def write_verdicts(path: Path, verdicts: Mapping[str, Verdict]) -> None:
-    path.write_bytes(encode_verdicts(verdicts) + b"\n")
+    replace_file(path, encode_verdicts(verdicts) + b"\n")
 
 
 def encode_verdicts(verdicts: Mapping[str, Verdict]) -> bytes:

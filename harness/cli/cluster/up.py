@@ -13,7 +13,7 @@ from hearsay.harness.cli.cluster.status import has_held_an_election
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
-from hearsay.harness.files import writing
+from hearsay.harness.files import replace_file, writing
 from hearsay.harness.limits import not_a_bug
 from hearsay.harness.operating_system import require_linux
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
@@ -64,7 +64,7 @@ def up(
             given = load_configuration(configuration)
             copy = replace(given, file=data / FILE_NAME)
             if configuration.resolve() != copy.file.resolve():
-                copy.file.write_bytes(copy.encode())
+                _write(copy)
             return _run_all(copy, data, bug, rebuild=rebuild)
         ports = [ReservedPort() for _ in range(nodes)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
@@ -78,7 +78,7 @@ def up(
             tls=(data / "certificates").resolve() if tls else None,
             metrics={node: port.address for node, port in observed.items()},
         )
-        chosen.file.write_bytes(chosen.encode())
+        _write(chosen)
         return _run_all(chosen, data, bug, rebuild=rebuild)
 
 
@@ -120,6 +120,19 @@ def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
         _secure(known)
         data.mkdir(parents=True, exist_ok=True)
         return asyncio.run(_serve(known, data, (), with_gateway=True))
+
+
+def _write(chosen: Configuration) -> None:
+    """Write the configuration file; raise ``BadInput`` rather than replace another cluster's."""
+    if (
+        chosen.file.exists()
+        and (other := load_configuration(chosen.file).cluster) != chosen.cluster
+    ):
+        raise BadInput(
+            f"{chosen.file}: describes the cluster {other!r}, and would be overwritten; name this"
+            " file to run that cluster, or choose another folder with --data"
+        )
+    replace_file(chosen.file, chosen.encode())
 
 
 def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:

@@ -35,6 +35,7 @@ from hearsay.harness.cli.words import (
 )
 from hearsay.harness.errors import BadInput, ReportError
 from hearsay.harness.exit_codes import ExitCode, of_verdict
+from hearsay.harness.files import replace_file
 from hearsay.harness.garbage_collection import uncollected
 from hearsay.harness.judging.judge import checks_of_journal, judge
 from hearsay.harness.judging.question import NOTHING_ASKED, CheckOptions, Question, question_of
@@ -332,6 +333,6 @@ def draw_cycles(question: Question, history: History, budget: Budget, folder: Pa
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for number, (kind, picture) in enumerate(cycles, start=1):
-            (folder / f"{number:02}-{kind}.svg").write_text(picture, encoding="utf-8")
+            replace_file(folder / f"{number:02}-{kind}.svg", picture.encode())
     except OSError as error:
         raise BadInput(f"--draw {folder}: {error.strerror}") from error

@@ -57,6 +57,8 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
         write(sys.stdout, Path())
         return ExitCode.VALID
     path = Path(out if out is not None else f"{source.name}.{suffix}")
+    if out is None and (path.is_symlink() or (source.run is None and path.exists())):
+        raise BadInput(f"{path}: already exists; to overwrite it, name it with --out")
     with writing(path), path.open("w", encoding="utf-8", newline="") as file:
         write(file, path)
     print(path)

@@ -21,7 +21,7 @@ from hearsay.harness.cli.words import COLOURS
 from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.limits import not_a_bug, not_one_of, require_known
-from hearsay.harness.run.index import NOT_JUDGED, WORDS, RunFilter, RunIndex, RunSummary
+from hearsay.harness.run.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
 from hearsay.harness.run.pruning import GIB, LARGE, MIB, prune
 from hearsay.harness.wall_clock import utc_now
 from hearsay.histories.quantities import counted
@@ -206,6 +206,8 @@ def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool)
                 f"Kept {counted(spared[verdict], f'{verdict} run')}. To delete such runs, add"
                 f" --keep 0 --verdict {verdict}."
             )
+    if spared[UNREADABLE]:
+        print(f"Kept {counted(spared[UNREADABLE], 'folder')} that Hearsay cannot read as runs.")
     if spared[NOT_JUDGED]:
         print(
             f"Kept {counted(spared[NOT_JUDGED], 'run')} without a verdict. Such runs may still be"

@@ -220,7 +220,7 @@ def test_nothing_that_came_from_a_history_is_markup(client: Client, store: Path)
         "{run}/nodes/../certificates/n0.key",
         "{run}/nodes/n0",
         "{run}",
-        ".index.sqlite",
+        ".hearsay-index.sqlite",
         "/etc/passwd",
         "%2fetc%2fpasswd",
         "{run}/run.json%00.html",

@@ -48,7 +48,7 @@ class NamedFiles:
 
     def __init__(self, directory: Path, patterns: Sequence[str]) -> None:
         """Select the node's data files by the globs ``patterns``, relative to ``directory``."""
-        self._directory = directory
+        self._directory = directory.resolve()
         self._patterns = tuple(patterns)
         self._flipped: list[Flipped] = []
         self._before: dict[Path, int] = {}
@@ -140,7 +140,7 @@ class NamedFiles:
         """
         whole = True
         for one in reversed(self._flipped):
-            if _byte(one.path, one.offset) == one.damaged:
+            if _byte(one.path, one.offset) == one.damaged and not _is_linked(one.path):
                 flip(one.path, one.offset, one.bit)
             else:
                 whole = False
@@ -148,10 +148,13 @@ class NamedFiles:
         return whole
 
     def found(self) -> list[Path]:
-        """Return the non-empty files that match the globs now, except the node's output log."""
+        """Return the non-empty files that match the globs now, except the node's output log.
+
+        A file that is reached through a link is left out, since it may be somebody else's.
+        """
         matching = {path for glob in self._patterns for path in self._directory.glob(glob)}
         theirs = matching - {self._directory / OUTPUT}
-        return sorted(path for path in theirs if _size(path))
+        return sorted(path for path in theirs if _size(path) and not _is_linked(path))
 
     def _written(self, path: Path) -> tuple[Path, range]:
         """Return ``path`` and the range of offsets in it at which a bit may be flipped.
@@ -166,7 +169,7 @@ class NamedFiles:
         patterns = " or ".join(map(repr, self._patterns))
         return Evidence(
             f"damaged nothing: the node has not written to any file in {self._directory} that"
-            f" matches {patterns}",
+            f" matches {patterns} (links are not followed)",
             effect=False,
         )
 
@@ -178,6 +181,14 @@ def _size(path: Path) -> int:
     except FileNotFoundError:
         return 0
     return known.st_size if stat.S_ISREG(known.st_mode) else 0
+
+
+def _is_linked(path: Path) -> bool:
+    """Return whether a symbolic link lies on the absolute ``path``, or the file has other names."""
+    try:
+        return path.resolve() != path or path.stat().st_nlink > 1
+    except FileNotFoundError:
+        return False
 
 
 def _is_preallocated(path: Path) -> bool:

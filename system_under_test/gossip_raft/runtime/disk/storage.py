@@ -295,9 +295,11 @@ class FileStorage:
             self._files.close(self._put_in_place(identity, text))
 
     def _remove_leftovers(self) -> None:
+        named = (self._directory.wal, self._directory.identity)
         for path in sorted(self._directory.path.iterdir()):
             is_old = is_snapshot(path) and (self._name is None or path != self._path_of(self._name))
-            if is_old or path.suffix == ".tmp":
+            meant = path.with_suffix("")
+            if is_old or (path.suffix == ".tmp" and (meant in named or is_snapshot(meant))):
                 self._files.remove(path)
 
     # --- writing, in the worker's thread ------------------------------------------

@@ -183,8 +183,13 @@ def _write(
     directory: Path, name: str, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey
 ) -> None:
     """Write the key before the certificate, so that a certificate never exists without its key."""
-    file = key_file(directory, name)
-    file.unlink(missing_ok=True)  # An interrupted start may have left a key but no certificate.
+    file, unfinished = key_file(directory, name), directory / f"{name}.new"
+    if unfinished.exists():  # An interrupted start left this, and perhaps a key.
+        file.unlink(missing_ok=True)
+        unfinished.unlink()
+    elif file.exists():
+        raise ValueError(f"{file.name} has no certificate; add one, or remove the key")
+    unfinished.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
     text = key.private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,
@@ -192,6 +197,4 @@ def _write(
     )
     with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as opened:
         opened.write(text)
-    unfinished = directory / f"{name}.new"
-    unfinished.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
     unfinished.replace(certificate_file(directory, name))

@@ -274,3 +274,12 @@ async def test_a_sync_that_fails_in_place_is_reported_once_and_never_repeated(
         opened.storage.persist(appending(index), lambda: pytest.fail("reported durable"))
     assert len(tried) == len(opened.errors) == 1
     opened.close()
+
+
+def test_a_start_removes_only_its_own_unfinished_files(tmp_path: Path) -> None:
+    for name in ("wal.log.tmp", "notes.tmp"):
+        (tmp_path / name).touch()
+    opened = Opened(tmp_path)
+    opened.storage.load()
+    opened.close()
+    assert [path.name for path in tmp_path.glob("*.tmp")] == ["notes.tmp"]

@@ -59,12 +59,20 @@ def test_keys_are_their_owners_only(tmp_path: Path) -> None:
 def test_what_is_there_is_kept_and_what_is_missing_made(tmp_path: Path) -> None:
     make_certificates(tmp_path, ["n0"], NOW)
     before = {file.name: file.read_bytes() for file in tmp_path.iterdir()}
-    (tmp_path / "n1.key").write_text("half a pair of an interrupted start")
+    for name in ("n1.new", "n1.key"):
+        (tmp_path / name).write_text("left by an interrupted start")
     make_certificates(tmp_path, ["n0", "n1"], NOW + timedelta(days=1))
     after = {file.name: file.read_bytes() for file in tmp_path.iterdir()}
     assert {name: after[name] for name in before} == before
     load(tmp_path / "n1.pem").verify_directly_issued_by(load(tmp_path / "ca.pem"))
     assert load_security(tmp_path, "n1").identity == "n1"
+
+
+def test_a_key_of_the_users_is_not_replaced(tmp_path: Path) -> None:
+    (tmp_path / "n0.key").write_text("precious")
+    with pytest.raises(CertificatesFailed, match="has no certificate"):
+        make_certificates(tmp_path, ["n0"], NOW)
+    assert (tmp_path / "n0.key").read_text() == "precious"
 
 
 @pytest.mark.parametrize("name", ["n" * 65, "ca", "127.0.0.1"])
