@@ -12,6 +12,7 @@ from itertools import chain
 from typing import Final
 
 from hearsay.histories.call import (
+    UNTOLD,
     Acquire,
     Add,
     Append,
@@ -296,7 +297,7 @@ class _Seen:
                 certain = self.certain[op, key]
                 if type(answer) is int and self.sums[key].begun == certain:
                     self.contents.setdefault(key, answer - certain)
-            case Read() | CompareAndSet() if answer is not None:
+            case Read() | CompareAndSet() if answer not in (None, UNTOLD):
                 self.contents.setdefault(key, self._not_put(key, answer))
             case _:
                 pass

@@ -14,6 +14,12 @@ from msgspec import Struct
 Scalar: TypeAlias = bool | int | float | str | None
 Value: TypeAlias = Scalar | tuple[Scalar, ...]
 
+UNTOLD: Final[Value] = ("untold",)
+"""Stands for an answer that a file does not give; see ``CompareAndSet`` and ``Remove``.
+
+Both calls otherwise answer with scalars, so no real answer equals it.
+"""
+
 
 class Read(Struct, frozen=True, gc=False, tag_field="f", tag="read"):
     """A call that returns the value of ``key``; ``None`` means that the key is absent."""
@@ -32,7 +38,8 @@ class CompareAndSet(Struct, frozen=True, gc=False, tag_field="f", tag="cas"):
     """A call that sets ``key`` to ``replacement`` if it holds ``expected``.
 
     It returns the value that ``key`` held at that instant, so it succeeded exactly if that value
-    equals ``expected``.  A mismatch is therefore ``Ok`` too, and can be checked like a read.
+    equals ``expected``.  A mismatch is therefore ``Ok`` too, and can be checked like a read. If
+    the client learned only that the values differed, the answer is ``UNTOLD``.
     """
 
     key: str
@@ -74,7 +81,10 @@ class Add(Struct, frozen=True, gc=False, tag_field="f", tag="add"):
 
 
 class Remove(Struct, frozen=True, gc=False, tag_field="f", tag="remove"):
-    """A call that takes ``element`` out of the set at ``key`` and returns whether it was there."""
+    """A call that takes ``element`` out of the set at ``key`` and returns whether it was there.
+
+    If the client did not learn that, the answer is ``UNTOLD``.
+    """
 
     key: str
     element: Scalar
@@ -231,7 +241,7 @@ def observes(call: Call, outcome: Outcome) -> bool:
         case Read() | Dequeue() | Increment() | GenerateId() | Txn():
             return any(value not in NOTHING for value in outcome.values)
         case Contains() | Remove():
-            return any(value is not False and value not in NOTHING for value in outcome.values)
+            return any(v is not False and v not in (*NOTHING, UNTOLD) for v in outcome.values)
         case CompareAndSet() | Acquire():
             return True
         case Put():

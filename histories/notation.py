@@ -25,6 +25,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, TypeAlias, assert_never
 
 from hearsay.histories.call import (
+    UNTOLD,
     Acquire,
     Add,
     Append,
@@ -133,6 +134,8 @@ def describe_outcome(call: Call, outcome: Outcome) -> str:
 
 
 def _describe_answers(call: Call, values: tuple[Value, ...]) -> str:
+    if values == (UNTOLD,) and isinstance(call, CompareAndSet | Remove):
+        return "mismatch" if isinstance(call, CompareAndSet) else "ok"
     if isinstance(call, CompareAndSet) and len(values) == 1:
         swapped = same(values[0], call.expected)
         return "swapped" if swapped else f"saw {describe_value(values[0])}"
@@ -305,6 +308,8 @@ class _Reader:
                 values = (expected,)
             case "saw", CompareAndSet():
                 values = (self._value(),)
+            case ("mismatch", CompareAndSet()) | ("ok", Remove()):
+                values = (UNTOLD,)
             case "nothing", Dequeue():
                 pass
             case "" | "ok" | "done", _ if answers_with(call, 0):  # Older files say "done".

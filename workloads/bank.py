@@ -48,7 +48,7 @@ class Funds(Enum):
     """The balances of the accounts at the start."""
 
     BORROWED = "borrowed"
-    """All accounts start at 0 and may go negative."""
+    """All accounts start at 0, or as ``--initial`` says, and may go negative."""
 
     GIVEN = "given"
     """Initial balances come from the first read that covers all accounts; none may go negative."""

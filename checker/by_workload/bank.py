@@ -33,7 +33,8 @@ class BankChecker:
     snapshot that does not read all accounts is left out, as its sum says nothing.
 
     Attributes:
-        total: The sum of all balances; ``None`` means the sum in the first snapshot.
+        total: The sum of all balances, unless the history has initial balances of its own; ``None``
+            means the sum in the first snapshot.
         may_owe: True if balances may be negative.
     """
 
@@ -45,6 +46,7 @@ class BankChecker:
         found: list[Anomaly] = []
         tally = Tally("snapshots")
         accounts = 0
+        total = None if history.initial.contents else self.total
         for part in history.by_key().values():
             reads = list(snapshots(part, tally))
             seen = [(op, read) for op, read in reads if isinstance(op.call, Txn)]
@@ -54,15 +56,16 @@ class BankChecker:
             whole = [(op, read) for op, read in seen if known <= {key for key, _ in read}]
             tally.left_out["snapshots of only some accounts"] += len(seen) - len(whole)
             observing = sum(observes(op.call, op.outcome) for op, _ in whole)
-            if self.total is None:
+            if total is None:
                 tally.compare(observing)  # The first snapshot sets the total.
             else:
                 tally.used += observing
-            found += self._wrong(whole)
+            found += self._wrong(whole, total)
         return concluded(found, tally.observed(history), counted(accounts, "account"))
 
-    def _wrong(self, seen: list[tuple[Op, Seen]]) -> Iterator[Anomaly]:
-        total: Fraction | int | None = self.total
+    def _wrong(
+        self, seen: list[tuple[Op, Seen]], total: Fraction | int | None
+    ) -> Iterator[Anomaly]:
         before: Mapping[str, Value] | None = None
         for op, pairs in seen:
             read = dict(pairs)

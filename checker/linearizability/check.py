@@ -30,6 +30,7 @@ from hearsay.checker.linearizability.search.guess import guess_order
 from hearsay.checker.linearizability.search.search import Stuck
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.nondeterministic import Specification, as_model
+from hearsay.checker.models.opaque import model_for
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
@@ -105,7 +106,9 @@ def check(
     Raises:
         ForeignCall: The model does not know some call.
     """
-    judge = partial(_check, known=as_model(model), budget=budget or Budget(), each=each)
+    judge = partial(
+        _check, known=model_for(history, as_model(model)), budget=budget or Budget(), each=each
+    )
     return after_initial_calls(history, judge)
 
 
@@ -145,7 +148,7 @@ def witness(
     orders: dict[str, tuple[int, ...]] = {}
     made_up = len(history.initial.calls)
     for key, part in with_initial_calls(history).by_key().items():
-        order = _order(part, as_model(model), budget or Budget())
+        order = _order(part, model_for(part, as_model(model)), budget or Budget())
         if order is None:
             return None
         orders[key] = tuple(index - made_up for index in order if index >= made_up)

@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
-from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Scalar, Value, Write
+from hearsay.histories.call import UNTOLD, Call, CompareAndSet, Ok, Read, Scalar, Value, Write
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity, same
 
@@ -42,9 +42,12 @@ class CasRegister:
             case Write(value=value):
                 return type(value), value
             case CompareAndSet(expected=expected, replacement=replacement):
-                if outcome is not None and identity(outcome.values[0]) != state:
-                    return _held(state, "the cas found", outcome.values[0])
                 swapped = state == (type(expected), expected)
+                if outcome is not None and outcome.values[0] == UNTOLD:
+                    if swapped:
+                        return _held(state, "the cas did not find", expected)
+                elif outcome is not None and identity(outcome.values[0]) != state:
+                    return _held(state, "the cas found", outcome.values[0])
                 return (type(replacement), replacement) if swapped else state
             case _:
                 raise ForeignCall(self.name, call)
@@ -79,7 +82,8 @@ class CasRegister:
         """Return the value that the register must hold for this call, or None if any value fits.
 
         An answered call needs the value that its client got back. An indeterminate compare-and-set
-        needs its expected value, since it has no effect otherwise.
+        needs its expected value, since it has no effect otherwise. An ``UNTOLD`` one needs any
+        other value, which this method cannot say: see ``opaque.model_for``.
         """
         match call:
             case Read():
@@ -87,7 +91,8 @@ class CasRegister:
             case Write():
                 return None
             case CompareAndSet(expected=expected):
-                return identity(expected if outcome is None else outcome.values[0])
+                found = expected if outcome is None else outcome.values[0]
+                return None if found == UNTOLD else identity(found)
             case _:
                 raise ForeignCall(self.name, call)
 

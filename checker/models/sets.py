@@ -8,7 +8,18 @@ from typing import TypeAlias
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
 from hearsay.checker.models.store import describe_identity
-from hearsay.histories.call import Add, Call, Contains, GenerateId, Ok, Read, Remove, Scalar, Value
+from hearsay.histories.call import (
+    UNTOLD,
+    Add,
+    Call,
+    Contains,
+    GenerateId,
+    Ok,
+    Read,
+    Remove,
+    Scalar,
+    Value,
+)
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import identity
 
@@ -117,7 +128,7 @@ class UniqueIds:
 
 
 def _agrees(outcome: Ok | None, found: bool) -> bool:
-    return outcome is None or outcome.values[0] is found
+    return outcome is None or outcome.values[0] is found or outcome.values[0] == UNTOLD
 
 
 def _was(element: Scalar, found: bool) -> Inconsistent:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hearsay.checker.base import Inconsistent
 from hearsay.checker.errors import ForeignCall
-from hearsay.histories.call import Append, Call, Ok, Read, Scalar, Write
+from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
 from hearsay.histories.notation import describe_value
 
 
@@ -14,6 +14,8 @@ class Text:
     1. A write replaces the text, an append adds to its end.
     2. A read returns the text.  Before the first write the text is empty, and a read may return
        None instead.
+    3. A compare-and-set is as in a register. It also stands for a write or an append that returned
+       the old text.
     """
 
     name = "kv"
@@ -39,6 +41,14 @@ class Text:
                 answer = describe_value(outcome.values[0])
                 was = describe_value(state)
                 return Inconsistent(f"the text was {was}, the read answered {answer}")
+            case CompareAndSet(expected=expected, replacement=str() as text):
+                swapped = state == (expected or "")
+                if outcome is not None:
+                    found = outcome.values[0]
+                    if swapped if found == UNTOLD else text_of(outcome) != state:
+                        was, answer = describe_value(state), describe_value(found)
+                        return Inconsistent(f"the text was {was}, the call found {answer}")
+                return text if swapped else state
             case _:
                 raise ForeignCall(self.name, call)
 
@@ -46,7 +56,7 @@ class Text:
         match call:
             case Read():
                 return True
-            case Write(value=str()):
+            case Write(value=str()) | CompareAndSet(replacement=str()):
                 return False
             case Append(element=str() as text):
                 return not text

@@ -9,10 +9,15 @@ from msgspec import Struct
 Data: TypeAlias = "bool | int | float | str | list[Data] | dict[Data, Data] | None"
 """A value that EDN and JSON have in common.
 
-Keywords, symbols, characters and strings become strings.  Vectors, lists and sets become lists, and
-sets keep the order of the file.  A map's key that is itself a list or a map is converted to a
-string.
+Keywords, symbols, characters and strings become strings.  Vectors and lists become lists, and sets
+become ``Members``.  A map's key that is itself a list or a map is converted to a string.
 """
+
+
+class Members(list["Data"]):
+    """The elements of an EDN set.  They are in the order of the file, which means nothing."""
+
+    __slots__ = ()
 
 
 PROCESS_MAX: Final = 2**62
@@ -31,6 +36,9 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
         error: The reason why the call did not end "ok", in words; "" if the file does not say.
         time: Nanoseconds, if the file has times.
         final: True if this is marked as a final read, made after all faults were healed.
+        returned: True if ``value`` is what the call returned, as in Porcupine's files. In Jepsen's,
+            a completion repeats the value of its invocation, and may fill it in or correct it.
+        unused: The names of the record's fields that mean nothing to us.
     """
 
     number: int
@@ -38,7 +46,9 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     type: str
     f: str
     value: Data = None
-    key: str | None = None
+    key: Data = None
     error: str = ""
     time: int | None = None
     final: bool = False
+    returned: bool = False
+    unused: tuple[str, ...] = ()

@@ -57,9 +57,9 @@ def _entries(
     match format_:
         case "porcupine-json":
             maps = Documents(source).maps(progress)
-            return porcupine.entries_of(porcupine.operations_of(maps), jepsen.renamed)
+            return porcupine.entries_of(porcupine.operations_of(maps, jepsen.renamed))
         case "porcupine-page":
-            return porcupine.entries_of(_shown(source, progress), jepsen.renamed)
+            return porcupine.entries_of(_shown(source, jepsen.renamed, progress))
         case "isolation-text":
             return isolation.entries_of(source.lines(progress))
         case _ if format_ in _LOGS:
@@ -73,7 +73,9 @@ def _log(source: TextFile, format_: str) -> LogFile:
     return LogFile(source, logged=format_ != "jepsen-text", mixed=format_ == "jepsen-log")
 
 
-def _shown(source: TextFile, progress: Progress) -> Iterator[porcupine.Operation]:
+def _shown(
+    source: TextFile, renamed: Mapping[str, str], progress: Progress
+) -> Iterator[porcupine.Operation]:
     """Yield the operations in an HTML visualization written by Porcupine."""
     for number, line in enumerate(source.lines(progress)):
         if found := porcupine.PAGE_DATA.fullmatch(line):
@@ -81,7 +83,7 @@ def _shown(source: TextFile, progress: Progress) -> Iterator[porcupine.Operation
                 (page,) = values(found["data"])
             except ValueError as error:
                 raise Strange("the data in Porcupine's HTML page is not JSON", number) from error
-            yield from porcupine.operations_on(page, number)
+            yield from porcupine.operations_on(page, number, renamed)
             return
     raise Strange("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
 

@@ -23,10 +23,10 @@ class Exchange(NamedTuple):
 
 
 class LeftOut(NamedTuple):
-    """A placeholder for an operation that is dropped because it tells the checkers nothing.
+    """Something in a file that the checkers do not get: an operation, an answer or a field.
 
-    The reason is a plural noun phrase, such as "reads that answered nil".  It is the same for all
-    such operations, because they are counted by reason.
+    Everything in a file is used, or named by one of these, or refused (``Unreadable``). The reason
+    is a plural noun phrase, such as "reads that answered nil". The verdict counts them by reason.
     """
 
     reason: str
@@ -43,6 +43,11 @@ class Unreadable(Exception):
 
 
 Reading: TypeAlias = Exchange | LeftOut
+
+
+def unknown_field(name: str) -> LeftOut:
+    """Return the placeholder for one occurrence of a field that no reader understands."""
+    return LeftOut(f"values of the unknown field {name[:40]!r}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +93,8 @@ class Form(Protocol):
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         """Return the operations for a call: usually one, but many for the ``:drain`` of a queue.
+
+        Whatever the two values say beyond these operations follows them, as ``LeftOut``.
 
         Args:
             asked: The invocation.

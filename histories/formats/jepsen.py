@@ -89,10 +89,11 @@ class Jepsen:
                 type=kind,
                 f=renamed.get(f, f) if f else "",
                 value=get("value"),
-                key=None if key is None else in_words(key),
+                key=key,
                 error=in_words(entry["error"]) if "error" in entry else "",
                 time=time if type(time) is int else _nanoseconds(time),
                 final=get("final?") is True,
+                unused=() if _ORDINARY.issuperset(entry) else _unused(entry),
             )
 
     def in_one_unit(self, entries: list[HistoryEntry]) -> list[HistoryEntry]:
@@ -148,6 +149,14 @@ def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
 
 _DIGITS: Final = re.compile(r"[0-9]{1,19}")
 _FIELDS: Final = ("process", "type", "f", "time", "key")
+_ORDINARY: Final = frozenset(
+    (*_FIELDS, "value", "error", "final?", "client", "index", "node", "exception", "debug")
+)
+"""The fields that are used, or that Jepsen adds without changing what an entry means."""
+
+
+def _unused(entry: Mapping[Data, Data]) -> tuple[str, ...]:
+    return tuple(str(name) for name in entry if name not in _ORDINARY)
 
 
 def _nanoseconds(time: Data) -> int | None:

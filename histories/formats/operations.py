@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.call import Indeterminate
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.form import Form, LeftOut, Unreadable
+from hearsay.histories.formats.form import Form, LeftOut, Unreadable, unknown_field
 from hearsay.histories.formats.nemesis import faults_of
 from hearsay.histories.formats.times import Times, times_of
 from hearsay.histories.history import History
@@ -54,7 +54,7 @@ def assemble(
         Unreadable: The entries of a process are out of order, or an entry does not fit the form.
     """
     times = times_of(entries, in_order=in_order)
-    left_out = Counter[str]()
+    left_out = _unknown_fields(entries)
     note = times.note
     if not entries or any(entry.type == "invoke" for entry in entries):
         spans = _calls(entries, times.of, left_out)
@@ -68,6 +68,15 @@ def assemble(
     faults = faults_of(nemesis, entries, times)
     return Assembled(History(ops, faults), tuple(left_out.items()), note, times.measured)
 
+
+def _unknown_fields(entries: Sequence[HistoryEntry]) -> Counter[str]:
+    """Count the fields that no reader understood, by name; the rarest are counted together."""
+    names = Counter(name for entry in entries for name in entry.unused)
+    counts = Counter({unknown_field(name).reason: n for name, n in names.most_common(_NAMED_MAX)})
+    return counts + Counter({"values of other unknown fields": names.total() - counts.total()})
+
+
+_NAMED_MAX: Final = 8
 
 _Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
 """A call: (start time, position in the file, end time, invocation, completion or ``None``)."""

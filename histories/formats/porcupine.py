@@ -6,6 +6,10 @@
 Each user of Porcupine defines the fields of ``Input`` and ``Output``. This module understands the
 names above and those of MIT's course 6.5840. The page has a text for each operation instead, such
 as ``get('x') -> '2'``.
+
+Go writes every field of a struct, so a field with a zero value ("", 0, false) may be one that the
+call does not use. And unlike Jepsen's ``:fail``, an answer of false or "not found" tells something
+about the state: the compare-and-set found another value, or the key was absent.
 """
 
 from __future__ import annotations
@@ -17,7 +21,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.forms.base import in_words, is_integer
+from hearsay.histories.formats.forms.base import DELETES, READS, in_words, is_integer, is_same
+from hearsay.histories.formats.forms.registers import PREVIOUS
 from hearsay.histories.formats.jepsen import Strange, numbered
 
 PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
@@ -30,66 +35,94 @@ _ITEM: Final = re.compile(
     r"""\s*(?:'(?P<single>.*?)'|"(?P<double>.*?)"|(?P<bare>[^,]*?))\s*(?:,|\Z)""", re.DOTALL
 )
 _WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
-_NUMBERED: Final = ("get", "put", "append")
-"""The function names for the op codes 0, 1 and 2, as used in the labs of MIT's course 6.5840."""
+_CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
+"""The functions of op codes, as in the labs of MIT's course 6.5840; 3 returns the old text."""
 
 _UNKNOWN: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
 _REFUSAL: Final = re.compile(r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject")
 """Matches errors that prove a call had no effect.  After any other, its outcome is unknown."""
-_READS: Final = frozenset({"get", "read"})
+_NEGATIVE: Final = re.compile(r"no.?key|no.?such.?key|not.?found|not.?exist|^(err)?empty$")
+"""Matches errors that are answers: the key or the element was not there."""
+_DIFFERENT: Final = re.compile(r"mismatch|(compare|cas|precondition).?fail")
+"""Matches errors that say that a compare-and-set found another value."""
 _WRITES: Final = frozenset({"put", "write", "set", "append"})
-_LOOKUPS: Final = frozenset({"contains", "remove", "delete"})
-_TAKES: Final = frozenset({"dequeue", "pop"})
-_QUESTIONS: Final = _READS | _LOOKUPS | _TAKES
-"""The calls for which false is a real answer.  For all others, false means that the call failed."""
+_LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
+_TAKES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
+
+_OPS: Final = ("op", "f", "kind", "type", "method")
+_VALUES: Final = ("value", "v", "val", "arg", "arg1")
+_EXPECTED: Final = ("expected", "old", "oldvalue", "from", "arg1")
+_NEW: Final = ("new", "newvalue", "replacement", "to", "arg2", "value")
+_PREVIOUS: Final = ("previous", "prev", "old", "oldvalue", "prevvalue", "previousvalue")
+_PRESENCE: Final = ("found", "exists", "existed", "present")
+_SUCCESS: Final = (
+    "swapped",
+    "added",
+    "removed",
+    "deleted",
+    "acquired",
+    "succeeded",
+    "success",
+    "ok",
+)
+_USUAL: Final = frozenset({"clientid", "input", "output", "call", "return", "metadata"})
 
 
 class Operation(NamedTuple):
-    """A call with its answer.  ``error`` is the error that it ended with, or ""."""
+    """A call with its answer.
+
+    ``error`` is the error that it ended with, or "".  ``unused`` is as in ``HistoryEntry``.
+    """
 
     number: int
     client: int
     called: int
     returned: int
     f: str
-    key: str | None
+    key: Data
     asked: Data
     answered: Data
     error: str
+    unused: tuple[str, ...] = ()
 
 
-def operations_of(maps: Iterable[tuple[int, Data]]) -> Iterator[Operation]:
+def operations_of(
+    maps: Iterable[tuple[int, Data]], renamed: Mapping[str, str]
+) -> Iterator[Operation]:
     """Convert (index, JSON record) pairs to operations.  A malformed record raises ``Strange``."""
     for number, value in maps:
         fields = _fields(value)
         called, returned = fields.get("call"), fields.get("return")
         if not is_integer(called) or not is_integer(returned):
             raise Strange("an operation needs the fields Call and Return (times in ns)", number)
-        asked, told = _fields(fields.get("input")), fields.get("output")
-        f = _first(asked, "op", "f", "kind", "type", "method")
-        if is_integer(f) and 0 <= f < len(_NUMBERED):
-            f = _NUMBERED[f]
-        if not isinstance(f, str):
+        asked, told = _Struct(fields.get("input")), _Struct(fields.get("output"))
+        op = asked.take(*_OPS)
+        if not isinstance(op, str | int):
             raise Strange(
                 "needs a field Op that names the call, such as get, put or cas", number, "Input"
             )
-        key = _first(asked, "key", "k")
-        outputs = _fields(told) if isinstance(told, dict) else {"value": told}
+        f = _function(op, renamed)
+        key, given, error = asked.take("key", "k"), _argument(f, asked), _error_in(told)
+        answer = _answer(f, told)
+        if op == 3 and f == "append" and isinstance(answer, str):
+            answer = {PREVIOUS: answer}
+        others = (name for name, item in fields.items() if name not in _USUAL and item is not None)
         client = fields.get("clientid")
         yield Operation(
             number=number,
             client=client if is_integer(client) else 0,
             called=called,
             returned=returned,
-            f=f.lower(),
-            key=None if key is None else in_words(key),
-            asked=None if f.lower() in _READS else _versioned(asked),
-            answered=_answer(f.lower(), outputs),
-            error=_error(outputs),
+            f=f,
+            key=key,
+            asked=given,
+            answered=answer,
+            error=error,
+            unused=(*others, *asked.rest("Input"), *told.rest("Output")),
         )
 
 
-def operations_on(page: Data, line: int) -> Iterator[Operation]:
+def operations_on(page: Data, line: int, renamed: Mapping[str, str]) -> Iterator[Operation]:
     """Yield the operations in an HTML visualization written by Porcupine.
 
     ``page`` is the JSON data embedded in the HTML, and ``line`` the index of the line that has it.
@@ -102,18 +135,22 @@ def operations_on(page: Data, line: int) -> Iterator[Operation]:
         raise Strange("Porcupine's HTML page contains no history", line)
     for at, partition in enumerate(partitions):
         shown = partition.get("History") if isinstance(partition, dict) else None
+        found: list[Operation] = []
         for value in shown if isinstance(shown, list) else ():
             fields = _fields(value)
             begin, end, client = map(fields.get, ("start", "end", "clientid"))
             if not (is_integer(begin) and is_integer(end) and is_integer(client)):
                 raise Strange("an operation lacks its client, start or end", line)
-            f, key, asked, answered, error = _described(in_words(fields.get("description")), line)
-            if key is None and len(partitions) > 1:
-                key = str(at)  # Each partition is an object of its own.
-            yield Operation(line, client, begin, end, f, key, asked, answered, error)
+            described = _described(in_words(fields.get("description")), line, renamed)
+            found.append(Operation(line, client, begin, end, *described))
+        if any(each.key is not None for each in found):
+            found = [_with_key(each) for each in found]
+        elif len(partitions) > 1:
+            found = [each._replace(key=at) for each in found]  # Each is an object of its own.
+        yield from found
 
 
-def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> list[HistoryEntry]:
+def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
     """Return an invocation and a completion for each operation, in the order of the calls.
 
     Some test programs record client 0 for every call, but a process can make only one call at a
@@ -121,29 +158,65 @@ def entries_of(operations: Iterable[Operation], renamed: Mapping[str, str]) -> l
     """
     listed = sorted(operations, key=lambda operation: operation.called)
     overlapping = _overlapping(listed)
+    telling_old = _telling_old(listed)
     entries: list[HistoryEntry] = []
     for at, each in enumerate(listed):
-        f = renamed.get(each.f, each.f)
         process = -1 - at if each.client in overlapping or each.client < 0 else each.client
-        answered, error = each.answered, each.error
-        if f in _READS and "nokey" in error.lower():
-            answered, error = None, ""
-        if answered is False and f not in _QUESTIONS:
-            error = error or "failed"
-        refused = _REFUSAL.search(error.lower()) and not any(w in error.lower() for w in _UNKNOWN)
-        kind = "fail" if refused else "info" if error else "ok"
+        kind, answered, error = _ending(each)
+        if each.f in telling_old and type(answered) is type(each.asked):
+            answered = {PREVIOUS: None if answered == "" else answered}
         asked = HistoryEntry(
             number=each.number,
             process=process,
             type="invoke",
-            f=f,
+            f=each.f,
             key=each.key,
             value=each.asked,
             time=each.called,
+            returned=True,
         )
         ended = replace(asked, type=kind, value=answered, time=each.returned, error=error)
-        entries += (asked, ended)
+        entries += (replace(asked, unused=each.unused), ended)
     return numbered(entries)
+
+
+def _with_key(operation: Operation) -> Operation:
+    """Take the only argument of a delete as its key; for a set it would be an element."""
+    if operation.f in DELETES and operation.key is None:
+        return operation._replace(key=operation.asked, asked=None)
+    return operation
+
+
+def _ending(operation: Operation) -> tuple[str, Data, str]:
+    """Return the type of an operation's completion, its value and its error."""
+    f, error = operation.f, operation.error.lower()
+    if not error:
+        return "ok", operation.answered, ""
+    if any(word in error for word in _UNKNOWN):
+        return "info", operation.answered, operation.error
+    if _NEGATIVE.search(error) and (f in READS or f in _TAKES):
+        return "ok", None, ""
+    if _NEGATIVE.search(error) and (f in _LOOKUPS or f == "cas"):
+        return "ok", False, ""
+    if _DIFFERENT.search(error) and f == "cas":
+        return "ok", False, ""
+    return "fail" if _REFUSAL.search(error) else "info", operation.answered, operation.error
+
+
+def _telling_old(operations: Sequence[Operation]) -> set[str]:
+    """Return the kinds of writes that answer with the old value.
+
+    These answer with a value of the type that they write, and not always with the new value.
+    """
+    answering: set[str] = set()
+    differing: set[str] = set()
+    for each in operations:
+        given, told = each.asked, each.answered
+        if each.f in _WRITES and not each.error and type(told) is type(given) is not bool:
+            is_new = str(told).endswith(str(given)) if each.f == "append" else is_same(told, given)
+            answering.update([each.f] if told else ())
+            differing.update(() if is_new else [each.f])
+    return answering & differing
 
 
 def _overlapping(operations: Sequence[Operation]) -> set[int]:
@@ -166,70 +239,118 @@ def _fields(value: Data) -> dict[str, Data]:
     return {str(name).replace("_", "").lower(): item for name, item in value.items()}
 
 
-def _first(fields: Mapping[str, Data], *names: str) -> Data:
-    return next((fields[name] for name in names if name in fields), None)
+class _Struct:
+    """The Input or Output of an operation.  It keeps track of the fields that nobody has taken."""
+
+    def __init__(self, value: Data) -> None:
+        self._left = _fields(value) if isinstance(value, dict) else {"value": value}
+        self._names = list(value) if isinstance(value, dict) else []
+
+    def has(self, *names: str) -> bool:
+        return any(name in self._left for name in names)
+
+    def take(self, *names: str) -> Data:
+        """Remove and return the first of these fields that is there; ``None`` if none is."""
+        return next((self._left.pop(name) for name in names if name in self._left), None)
+
+    def drop_zeros(self, *names: str) -> None:
+        """Remove these fields if they hold a zero value: other kinds of calls use them."""
+        for name in names:
+            if not self._left.get(name):
+                self._left.pop(name, None)
+
+    def rest(self, title: str) -> Iterator[str]:
+        """Yield the names of the fields that are left and say something, such as "Output.Rev"."""
+        spelled = _fields({name: name for name in self._names})
+        for name, item in self._left.items():
+            if item not in (None, ""):
+                yield f"{title}.{spelled[name]}" if name in spelled else title
 
 
-def _versioned(fields: Mapping[str, Data]) -> Data:
-    """Return the value in the "Input" or "Output" object of a Porcupine operation.
-
-    Usually that is a plain value. It is [value, version] if the object has a version, [expected,
-    new] for a compare-and-set, and ``None`` if the key was not found.
-    """
-    if fields.get("exists") is False or fields.get("found") is False:
-        return None
-    value, version = _first(fields, "value", "v", "val", "arg"), fields.get("version")
-    if value is None and "expected" in fields:
-        return [fields["expected"], _first(fields, "new", "replacement")]
-    return value if version is None else [value, version]
+def _function(op: str | int, renamed: Mapping[str, str]) -> str:
+    """Return the function for a name or an op code; the user may rename either."""
+    written = str(op).lower()
+    usual = _CODES.get(written, written)
+    return renamed.get(str(op), "") or renamed.get(written, "") or renamed.get(usual, usual)
 
 
-def _answer(f: str, outputs: Mapping[str, Data]) -> Data:
-    """Return the answer in the "Output" object of a call of the function ``f``.
-
-    For a write, return ``False`` if the output is false (the write failed), and ``None`` otherwise.
-    """
-    if f in _LOOKUPS:
-        return _first(outputs, "found", "exists", "value", "v", "val")
-    answer = _versioned(outputs)
-    return None if f in _WRITES and answer is not False else answer
-
-
-def _error(outputs: Mapping[str, Data]) -> str:
-    if outputs.get("unknown") is True:
-        return "unknown"
-    error = in_words(_first(outputs, "err", "error"))
-    if error.lower() in {"", "ok"}:
-        return "failed" if outputs.get("ok") is False else ""
-    return error
+def _argument(f: str, given: _Struct) -> Data:
+    """Return the value in an Input: a plain one, [value, version], or [expected, new]."""
+    if f == "cas" and given.has(*_EXPECTED):
+        value: Data = [given.take(*_EXPECTED), given.take(*_NEW)]
+    elif f in READS or f in _TAKES:
+        value = None
+    else:
+        value, version = given.take(*_VALUES), given.take("version")
+        value = value if version is None else [value, version]
+    given.drop_zeros(*_VALUES, *_EXPECTED, *_NEW, "version")
+    return value
 
 
-def _described(text: str, line: int) -> tuple[str, str | None, Data, Data, str]:
+def _answer(f: str, told: _Struct) -> Data:
+    """Return the answer in an Output; false stands for "not there" and for "not done"."""
+    there, done = told.take(*_PRESENCE), told.take(*_SUCCESS)
+    answer: Data
+    if f in READS or f in _TAKES:
+        value, version = told.take(*_VALUES), told.take("version")
+        is_absent = there is False or (there is None and done is False and not value)
+        answer = None if is_absent else value if version is None else [value, version]
+    elif f in _LOOKUPS:
+        answer = there if there is not None else done if done is not None else told.take(*_VALUES)
+    elif done is False and (f == "cas" or there is None):
+        # With a field for reads beside it, the flag is one that only a compare-and-set sets.
+        answer = False
+    elif told.has(*_PREVIOUS) and (f != "cas" or done is None):
+        old = told.take(*_PREVIOUS)
+        answer = {PREVIOUS: None if there is False or old == "" else old}
+    else:
+        answer = True if f == "cas" and done is True else told.take(*_VALUES)
+    told.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
+    return answer
+
+
+def _error_in(told: _Struct) -> str:
+    is_unknown, error = told.take("unknown"), _error(told.take("err", "error"))
+    return "unknown" if is_unknown else error
+
+
+def _error(said: Data) -> str:
+    error = in_words(said)
+    return "" if error.lower() == "ok" else error
+
+
+def _described(
+    text: str, line: int, renamed: Mapping[str, str]
+) -> tuple[str, Data, Data, Data, str]:
     """Parse a text such as ``get('x') -> '2'`` into function, key, argument, answer and error."""
     parts = _DESCRIBED.fullmatch(text.strip())
     if parts is None:
         raise Strange(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
-    f, given, told = parts["f"].lower(), _listed(parts["given"]), parts["told"] or ""
+    f, given, told = _function(parts["f"], renamed), _listed(parts["given"]), parts["told"] or ""
     answers = _listed(told[1:-1] if told.startswith("(") else told)
-    if f in _READS:
-        key = in_words(given[0]) if given else None
+    is_bare = not told.startswith(("'", '"'))
+    if f in READS:
+        key = given[0] if given else None
         if len(answers) == 3:  # A value, its version and an error.
             value, version, error = answers
-            return f, key, None, [value, _integer(version)], _error({"err": error})
-        return f, key, None, answers[0] if answers else None, told if told in _UNKNOWN else ""
+            return f, key, None, [value, _integer(version)], _error(error)
+        if len(answers) > 1:
+            raise Strange(f"{text[:60]!r} has more than one answer", line)
+        is_error = is_bare and (told in _UNKNOWN or _NEGATIVE.search(told.lower()))
+        return f, key, None, answers[0] if answers else None, told if is_error else ""
     answer, error = answers[-1] if answers else None, ""
-    if answer in ("true", "false"):
+    if answer in ("true", "false") or (f == "cas" and told == "fail"):
         answer = answer == "true"
-    elif f in _TAKES and told == "empty":
-        answer = None
-    elif isinstance(answer, str) and (told[0] not in "'\"" or answer.startswith("Err")):
-        answer, error = None, _error({"err": answer})
+    elif isinstance(answer, str) and (is_bare or answer.startswith("Err")):
+        answer, error = None, _error(answer)
+    elif f == "append" and isinstance(answer, str):
+        answer = {PREVIOUS: answer}  # That is how MIT's course describes its op 3.
     key = None
     if len(given) > (2 if f == "cas" else 0 if f in _TAKES else 1):
-        key, *given = in_words(given[0]), *given[1:]
+        key, *given = given
     if f != "cas" and len(given) == 2:
         given[1] = _integer(given[1])
-    return f, key, given[0] if len(given) == 1 else given, answer, error
+    return f, key, given[0] if len(given) == 1 else given or None, answer, error
 
 
 def _listed(text: str) -> list[Data]:

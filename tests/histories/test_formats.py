@@ -459,8 +459,8 @@ def test_transactions_on_lists_are_read_alike_by_the_quick_way_and_the_general_o
         "{:process 2, :type :fail, :f :txn, :value [[:append :x 8] [:r 3]], :error :aborted}\n"
         "{:process 0, :type :invoke, :f :txn, :value [[:append 3 4.5]]}\n"
         "{:process 0, :type :ok, :f :txn, :value [[:append 3 4.5]]}\n"
-        "{:process 0, :type :invoke, :f :txn, :value [[:r 3 nil] [:r 4 nil]]}\n"
-        '{:process 0, :type :ok, :f :txn, :value [[:r "3" ["a" 2]] [:r 4 nil]]}\n'
+        '{:process 0, :type :invoke, :f :txn, :value [[:r 3 nil] [:r "3" nil]]}\n'
+        '{:process 0, :type :ok, :f :txn, :value [[:r 3 ["a" 2]] [:r "3" nil]]}\n'
     )
     # The form ANY_STORE accepts the same transactions, but always reads them the general way.
     quick, general = (read_history(path, form).history for form in (LISTS, ANY_STORE))

@@ -64,6 +64,7 @@ def test_a_drain_is_dequeues_at_any_time_while_it_went_on() -> None:
         (0, Dequeue("queue"), 2, 5),
         (2, Dequeue("queue"), 2, 5),
         (1, Enqueue("queue", 6), 3, 4),
+        (0, Dequeue("queue"), 6, 7),
     ]
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from hearsay.histories.call import (
+    UNTOLD,
     Acquire,
     Call,
     CompareAndSet,
@@ -59,8 +60,7 @@ class Acts:
                 return f"process {op.process} read {describe_value(values[0])}"
             case CompareAndSet(), Ok(values=values):
                 return (
-                    f"process {op.process} found {describe_value(values[0])} "
-                    f"(in {describe_call(op.call)})"
+                    f"process {op.process} found {describe_seen(op)} (in {describe_call(op.call)})"
                 )
             case Acquire(), Ok(values=values):
                 token = f" with token {describe_value(values[0])}" if values else ""
@@ -107,7 +107,7 @@ class Acts:
             ):
                 return (
                     f"process {op.process}'s {describe_call(op.call)} "
-                    f"that found {describe_value(values[0])}"
+                    f"that found {describe_seen(op)}"
                 )
             case CompareAndSet(expected=expected, replacement=replacement), _:
                 return (
@@ -121,12 +121,14 @@ class Acts:
 def describe_seen(op: Op) -> str:
     assert isinstance(op.outcome, Ok), "only an answered op has a value to describe"
     value: Value = op.outcome.values[0]
+    if value == UNTOLD and isinstance(op.call, CompareAndSet):
+        return f"a value other than {describe_value(op.call.expected)}"
     return describe_value(value)
 
 
 def describe_found(op: Op) -> str:
     if isinstance(op.outcome, Ok) and op.outcome.values:
-        return describe_value(op.outcome.values[0])
+        return describe_seen(op)
     return describe_value(op.call.expected) if isinstance(op.call, CompareAndSet) else ""
 
 

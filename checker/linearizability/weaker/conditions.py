@@ -15,6 +15,7 @@ from hearsay.checker.linearizability.weaker.reads import (
     regular,
     safe,
 )
+from hearsay.checker.models.opaque import model_for
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.history import History
 from hearsay.histories.op import Nanos
@@ -69,7 +70,7 @@ class WeakerChecker:
                 check_sequential,
             )
 
-            return check_sequential(history, self.model, budget)
+            return check_sequential(history, model_for(history, self.model), budget)
         if not has_values(self.model):
             raise NoSuchCondition(self.condition, self.model.name)
         match self.condition:

@@ -15,7 +15,7 @@ from typing import Final
 
 from hearsay.checker.base import ValueModel, answers_in
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded
-from hearsay.histories.call import Failed, Ok, observes
+from hearsay.histories.call import UNTOLD, Failed, Ok, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
     clock_for,
@@ -207,6 +207,8 @@ def _without(exempt: Mapping[str, int], history: History) -> Observations:
     ``exempt`` maps each reason for not judging a read to the number of such reads.
     """
     observed = answers_in(history)
+    untold = sum(op.outcome == Ok((UNTOLD,)) for op in history.ops)
+    exempt = {**exempt, "refusals of a compare-and-set that name no value": untold}
     left_out = tuple((reason, count) for reason, count in exempt.items() if count)
     if not left_out:
         return observed

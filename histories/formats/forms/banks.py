@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
-from hearsay.histories.call import Call, Ok, Read, Transfer, Txn
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import NIL, Objects, in_words, integer, scalar
+from hearsay.histories.call import Call, Read, Transfer, Txn
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members
+from hearsay.histories.formats.form import LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.forms.base import (
+    NIL,
+    Objects,
+    answered_with,
+    in_words,
+    integer,
+    scalar,
+    unused_argument,
+    unused_fields,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +26,8 @@ class Banks(Objects):
     """The form of banks: ``:transfer {:from 0 :to 1 :amount 5}`` and ``:read`` of ``{0 10, 1 20}``.
 
     Each read becomes a transaction over all accounts that appear in any successful read or transfer
-    of the file. An account that is missing from the read's answer counts as nil.
+    of the file. An account that is missing from the read's answer counts as nil, so a read of nil
+    saw no balance at all. The answer may also be a vector: ``[10 20]``, or ``[[0 10] [1 20]]``.
 
     Attributes:
         accounts: The accounts of each bank, in the order of the file.
@@ -37,27 +47,33 @@ class Banks(Objects):
             match form.split(entry):
                 case bank, {"from": source, "to": target} if entry.f == "transfer":
                     named = [source, target]
-                case bank, dict() as balances:
-                    named = list(balances)
+                case bank, told if entry.f != "transfer":
+                    named = [account for account, _ in _balances(told) or ()]
                 case _:
                     continue
             accounts.setdefault(bank, {}).update(dict.fromkeys(map(in_words, named)))
         return replace(form, accounts=accounts)
 
-    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
-        if isinstance(call, Transfer) or answered is None or answered.type != "ok":
-            return super(Banks, self).exchange(call, asked, answered)
-        match self.split(answered)[1]:
-            case None:
-                return NIL
-            case dict() as balances:
-                told = {in_words(account): scalar(value) for account, value in balances.items()}
-                accounts = self.accounts.get(call.key, told)
-                return Exchange(
-                    Txn(call.key, tuple(map(Read, accounts))), Ok(tuple(map(told.get, accounts)))
-                )
-            case _:
-                return LeftOut("reads whose answer is not a map of balances")
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if isinstance(call, Transfer):
+            yield from super(Banks, self).answer(call, given, told, entry)
+            yield from unused_fields(given, "from", "to", "amount")
+            return
+        balances = _balances(told)
+        if balances is None:
+            yield LeftOut("reads whose answer is not a map or a vector of balances")
+            return
+        # An account that the answer has twice is read twice, for the checker to report.
+        seen = [(in_words(account), scalar(balance)) for account, balance in balances]
+        named = {account for account, _ in seen}
+        seen += [(each, None) for each in self.accounts.get(call.key, ()) if each not in named]
+        if seen:
+            snapshot = Txn(call.key, tuple(Read(account) for account, _ in seen))
+            yield from answered_with(snapshot, *(balance for _, balance in seen))
+        else:
+            yield NIL
+        if given != told:
+            yield from unused_argument(given, entry)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f, value:
@@ -69,3 +85,20 @@ class Banks(Objects):
                 raise Unreadable("a transfer needs a map with :from, :to and :amount", asked)
             case _:
                 raise self.unknown(asked)
+
+
+def _balances(told: Data) -> list[tuple[Data, Data]] | None:
+    """Return the (account, balance) pairs in the answer of a read; ``None`` for another shape."""
+    match told:
+        case None:
+            return []
+        case dict():
+            return list(told.items())
+        case list():
+            pairs = [(each[0], each[1]) for each in told if type(each) is list and len(each) == 2]
+            if len(pairs) == len(told):
+                return pairs
+            is_flat = not any(isinstance(each, list | dict) for each in told)
+            return list(enumerate(told)) if is_flat and not isinstance(told, Members) else None
+        case _:
+            return None

@@ -3,21 +3,70 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self, TypeGuard
 
-from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Scalar, Value
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.call import (
+    Call,
+    Dequeue,
+    Failed,
+    GenerateId,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Read,
+    Scalar,
+    Value,
+    Write,
+)
+from hearsay.histories.formats.entry import Data, HistoryEntry, Members
+from hearsay.histories.formats.form import (
+    Exchange,
+    LeftOut,
+    Reading,
+    Unreadable,
+    Vocabulary,
+    unknown_field,
+)
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NIL: Final = LeftOut("reads that answered nil")
+REFUSED: Final = LeftOut("calls that answered false, taken as failed")
+
+READS: Final = ("read", "get")
+DELETES: Final = ("delete", "del")
+
+
+class KeyNames:
+    """Gives each key of one file a name of its own: its text, unless another key has that name.
+
+    So 1 is named "1", and the text "1", if it comes later, is named "1 (str)".
+    """
+
+    def __init__(self) -> None:
+        self._names: dict[Hashable, str] = {}
+        self._taken: set[str] = set()
+
+    def of(self, key: Data) -> str:
+        """Return the name of ``key``, which is the same at every call."""
+        exact = key if type(key) is int or type(key) is str else (in_edn(key),)
+        name = self._names.get(exact)
+        if name is None:
+            name = in_words(key)
+            while name in self._taken:
+                name += f" ({type(key).__name__})"
+            self._taken.add(name)
+            self._names[exact] = name
+        return name
 
 
 @dataclass(frozen=True, slots=True)
 class Objects:
     """The base class of forms in which each call acts on one object, identified by a key.
+
+    A subclass says what the calls are (``call``), and which answers it understands (``answer``).
+    It passes every other answer on to this class, which names what it cannot use.
 
     Attributes:
         keyed: True if each entry's value is a ``[key value]`` pair (Jepsen's independent keys).
@@ -26,51 +75,69 @@ class Objects:
 
     keyed: bool = False
     nil_is_absent: bool = False
+    keys: KeyNames = field(default_factory=KeyNames, compare=False, repr=False)
 
     vocabulary: ClassVar[Vocabulary]
     only_key: ClassVar[str]
     """The default key, for entries that do not name one."""
+    is_filled_in: ClassVar[bool] = True
+    """True if a completion may supply an argument where its invocation has nil."""
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        return replace(self, keyed=are_keyed(entries), nil_is_absent=nil_is_absent)
+        return replace(self, keyed=are_keyed(entries), nil_is_absent=nil_is_absent, keys=KeyNames())
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
-        key, value = self.split(asked)
-        call = self.call(key, value, asked)
-        yield self.exchange(call, value, answered)
-
-    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
-        """Pair ``call`` with its outcome; return ``LeftOut`` if the operation cannot be used.
-
-        ``asked`` is the invocation's value (of a ``[key value]`` pair, only the value).
-        ``answered`` is the completion, or ``None`` if the file has none.
-        """
+        key, given = self.split(asked)
         if answered is None or answered.type != "ok":
-            return Exchange(call, unanswered(answered))
-        told = self.answer(call, asked, self.split(answered)[1], answered)
-        return told if isinstance(told, LeftOut) else Exchange(call, told)
+            yield Exchange(self.call(key, given, asked), unanswered(answered))
+            return
+        key, told = self.split_answer(key, answered)
+        may_fill = self.is_filled_in and not answered.returned and asked.f not in DELETES
+        if may_fill and not is_status(told) and repeats(told, given):
+            given = told
+        call = self.call(key, given, asked)
+        yield from self.answer(call, given, told, answered)
+        is_delete = isinstance(call, Write) and asked.f in DELETES
+        if is_delete or (isinstance(call, Read | Dequeue | GenerateId) and given != told):
+            yield from unused_argument(given, asked)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         """Return the call that the invocation ``asked`` stands for.  Raises Unreadable."""
         raise NotImplementedError
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        """Return the outcome of a call that ended "ok", or ``LeftOut`` if its answer is useless.
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        """Return what a call that ended "ok" stands for; here, a call that returns nothing.
 
-        The arguments ``asked`` and ``told`` are the values of the invocation and the completion.
+        ``given`` and ``told`` are the values of the invocation and of the completion ``entry``,
+        without their keys.
 
         Raises:
             Unreadable: The answer has the wrong shape for this kind of call.
         """
-        return Ok()
+        if told is False and given is not False:
+            return Exchange(call, Failed("answered false")), REFUSED
+        return Exchange(call, Ok()), *unused_answer(given, told, entry)
 
     def split(self, entry: HistoryEntry) -> tuple[str, Data]:
         """Return the key of an entry, and its value without the key."""
-        match entry.value:
-            case [key, value] if self.keyed:
-                return in_words(key), value
-            case value:
-                return self.only_key if entry.key is None else entry.key, value
+        if self.keyed and (pair := _pair(entry)) is not None:
+            return self.keys.of(pair[0]), pair[1]
+        return self.only_key if entry.key is None else self.keys.of(entry.key), entry.value
+
+    def split_answer(self, key: str, answered: HistoryEntry) -> tuple[str, Data]:
+        """Split the completion of a call on ``key``; either of the two may lack the key.
+
+        Raises:
+            Unreadable: They have different keys.
+        """
+        other, told = self.split(answered)
+        if key != other and self.only_key not in (key, other):
+            raise Unreadable(
+                f"has the key {other!r}, but the call that it completes has the key {key!r}",
+                answered,
+                "value" if answered.key is None else "key",
+            )
+        return other if key == self.only_key else key, told
 
     def unknown(self, asked: HistoryEntry) -> Unreadable:
         """Return the error for a function that this form does not have."""
@@ -80,6 +147,56 @@ class Objects:
             asked,
             "f",
         )
+
+
+def answered_with(call: Call, *values: Value) -> tuple[Reading]:
+    """Return the one operation in which ``call`` returned ``values``."""
+    return (Exchange(call, Ok(values)),)
+
+
+def unused_answer(given: Data, told: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+    """Name the answer ``told``, unless it only says "done" or repeats the argument ``given``."""
+    is_done = _is_blank(told, entry) or (is_status(told) and told is not False)
+    if not is_done and not is_same(told, given):
+        yield LeftOut(f"answers to {entry.f or 'a call'} that Hearsay cannot interpret")
+
+
+def unused_argument(given: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+    """Name the argument of a call that takes none."""
+    if not _is_blank(given, entry):
+        yield LeftOut(f"arguments of {entry.f or 'a call'} that Hearsay cannot interpret")
+
+
+def _is_blank(value: Data, entry: HistoryEntry) -> bool:
+    """Return whether a value is nil, or the zero value that Go writes in its place."""
+    return not value if entry.returned else value is None
+
+
+def unused_fields(value: Data, *known: str) -> Iterator[LeftOut]:
+    """Name the fields of ``value``, if it is a map, that are not ``known`` in lower case."""
+    if isinstance(value, dict):
+        yield from (unknown_field(str(name)) for name in value if str(name).lower() not in known)
+
+
+def is_status(told: Data) -> bool:
+    """Return whether an answer may be just "done" or "not done"."""
+    return isinstance(told, bool) or told in ("ok", "OK")
+
+
+def is_same(left: Data, right: Data) -> bool:
+    """Return whether two values are equal and of the same type; sets have no order."""
+    if isinstance(left, list | dict):
+        return in_edn(left) == in_edn(right)
+    return type(left) is type(right) and left == right
+
+
+def repeats(told: Data, given: Data) -> bool:
+    """Return whether ``told`` is ``given``, with any values in the place of its nils."""
+    if type(given) is type(told) is list:
+        return len(told) == len(given) and all(map(repeats, told, given))
+    if isinstance(given, dict) and isinstance(told, dict):
+        return all(repeats(told.get(name), item) for name, item in given.items())
+    return given is None or is_same(told, given)
 
 
 def unanswered(completion: HistoryEntry | None) -> Outcome:
@@ -92,18 +209,40 @@ def unanswered(completion: HistoryEntry | None) -> Outcome:
 
 
 def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
-    """Return whether the value of every "invoke" and "ok" entry is a ``[key value]`` pair.
+    """Return whether every call has a key in its value, and at least one a ``[key value]`` pair.
 
-    A compare-and-set must look like ``[key [3 4]]``, because ``[3 4]`` alone has no key.
+    In a file without invocations, every "ok" entry must have one.
     """
-    told = [entry for entry in entries if entry.type in ("invoke", "ok")]
-    return bool(told) and all(
-        entry.key is None
-        and isinstance(entry.value, list)
-        and len(entry.value) == 2
-        and (entry.f != "cas" or (isinstance(entry.value[1], list) and len(entry.value[1]) == 2))
-        for entry in told
+    calls = [entry for entry in entries if entry.type == "invoke"]
+    calls = calls or [entry for entry in entries if entry.type == "ok"]
+    return all(entry.key is None and _pair(entry) is not None for entry in calls) and any(
+        isinstance(entry.value, list) for entry in calls
     )
+
+
+def _pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
+    """Return (key, value) if the entry's value can be read as that.
+
+    A compare-and-set must look like ``[key [3 4]]`` or ``[key 3 4]``, because ``[3 4]`` alone has
+    no key. A delete, and the invocation of a read, may give just the key.
+    """
+    match entry.value:
+        case Members() | [None, *_] | bool():
+            return None
+        case [key, expected, replacement] if entry.f == "cas":
+            return key, [expected, replacement]
+        case [key, value] if entry.f == "cas" and not isinstance(value, list):
+            # Only a completion can be a key with the answer true or false.
+            is_answer = entry.type == "ok" and (value is None or is_status(value))
+            return (key, value) if is_answer else None
+        case [key, value]:
+            return key, value
+        case int() | str() as key if entry.f in DELETES and not is_status(key):
+            return key, None
+        case int() | str() as key if entry.f in READS and entry.type == "invoke":
+            return key, None
+        case _:
+            return None
 
 
 def scalar(value: Data) -> Scalar:
@@ -124,6 +263,13 @@ def elements(value: Data) -> Value:
             return value
 
 
+def in_order(value: Data, entry: HistoryEntry) -> Value:
+    """Return what a read of a list saw; nil is the empty list.  Raises Unreadable for a set."""
+    if isinstance(value, Members) and len(value) > 1:
+        raise Unreadable("a read of a list returns a set, which has no order", entry)
+    return () if value is None else elements(value)
+
+
 _SCALARS: Final = frozenset({int, str, float, bool, type(None)})
 
 
@@ -132,10 +278,15 @@ def is_integer(value: Data) -> TypeGuard[int]:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
+def number(value: Data) -> Data:
+    """Return a whole number as an integer, so that 7.0 is 7; else ``value``."""
+    return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
 def integer(value: Data, entry: HistoryEntry) -> int:
-    """Return ``value``, which must be an integer.  Raises Unreadable."""
-    if is_integer(value):
-        return value
+    """Return ``value``, which must be a whole number.  Raises Unreadable."""
+    if is_integer(whole := number(value)):
+        return whole
     raise Unreadable(f"{in_words(value) or 'nil'!r} is not a whole number", entry)
 
 
@@ -153,12 +304,14 @@ def in_words(value: Data) -> str:
 
 
 def in_edn(value: Data) -> str:
-    """Return a value as EDN text, with map entries sorted so that equal values give equal text."""
+    """Return a value as EDN text.  Sets and maps are sorted, so equal values give equal text."""
     match value:
         case None:
             return "nil"
         case bool():
             return "true" if value else "false"
+        case Members():
+            return f"#{{{' '.join(sorted(map(in_edn, value)))}}}"
         case list():
             return f"[{' '.join(map(in_edn, value))}]"
         case dict():

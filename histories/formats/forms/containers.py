@@ -2,19 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
-from typing import ClassVar
+from collections import Counter
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import ClassVar, Self
 
-from hearsay.histories.call import Add, Append, Call, Contains, Dequeue, Enqueue, Ok, Read, Remove
+from hearsay.histories.call import (
+    UNTOLD,
+    Add,
+    Append,
+    Call,
+    Contains,
+    Dequeue,
+    Enqueue,
+    Indeterminate,
+    Ok,
+    Read,
+    Remove,
+)
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import NIL, Objects, elements, in_edn, scalar
+from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.forms.base import (
+    Objects,
+    answered_with,
+    elements,
+    in_edn,
+    in_order,
+    scalar,
+    unanswered,
+    unused_answer,
+    unused_argument,
+)
+from hearsay.histories.values import identity
 
 
 @dataclass(frozen=True, slots=True)
 class Sets(Objects):
-    """The form of sets: ``:add 3``, ``:remove 3``, ``:contains 3``, and ``:read`` of the set."""
+    """The form of sets: ``:add 3``, ``:remove 3``, ``:contains 3``, and ``:read`` of the set.
+
+    A read of nil saw the empty set, as in Jepsen.
+    """
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "add", "remove", "contains"}))
     only_key: ClassVar = "set"
@@ -32,23 +59,25 @@ class Sets(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        match call:
-            case Read():
-                if not isinstance(told, list | dict | None):
-                    # Other tools also call an add "write", so this may be a register's history.
-                    raise Unreadable(
-                        f"a read of a set must return a collection, not {in_edn(told)}", answered
-                    )
-                return _collection(told, self.nil_is_absent)
-            case Remove():
-                return Ok((told if isinstance(told, bool) else True,))
-            case Contains():
-                if not isinstance(told, bool):
-                    raise Unreadable("a :contains must return true or false", answered)
-                return Ok((told,))
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        match call, told:
+            case Read(), list() | dict() | None:
+                return answered_with(call, elements(told or []))
+            case Read(), _:
+                # Other tools also call an add "write", so this may be a register's history.
+                raise Unreadable(
+                    f"a read of a set must return a collection, not {in_edn(told)}", entry
+                )
+            case Remove() | Contains(), bool() as was_there:
+                return answered_with(call, was_there)
+            case Remove(), _:
+                return *answered_with(call, UNTOLD), *unused_answer(given, told, entry)
+            case Contains(), _:
+                raise Unreadable("a :contains must return true or false", entry)
+            case Add(element=element), False if entry.returned:
+                return answered_with(Contains(call.key, element), True)  # It was there already.
             case _:
-                return Ok()
+                return super(Sets, self).answer(call, given, told, entry)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,10 +96,10 @@ class Lists(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
         if not isinstance(call, Read):
-            return Ok()
-        return _collection(told, self.nil_is_absent)
+            return super(Lists, self).answer(call, given, told, entry)
+        return answered_with(call, in_order(told, entry))
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,31 +107,66 @@ class Queues(Objects):
     """The form of queues: ``:enqueue 3``, ``:dequeue`` of an element or nil, and ``:drain``.
 
     A drain returns all elements that it took.  It stands for one dequeue per element, each of which
-    happened at some time during the drain.
+    happened at some time during the drain.  A drain of unknown outcome may have taken every element
+    that never came out.
+
+    Attributes:
+        unseen: The number of elements that never came out of a queue, by the entry number of the
+            invocation of its first drain of unknown outcome.
     """
+
+    unseen: Mapping[int, int] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"enqueue", "dequeue"}))
     only_key: ClassVar = "queue"
+
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        form = super(Queues, self).suited_to(entries, nil_is_absent=nil_is_absent)
+        if all(entry.f != "drain" for entry in entries):
+            return form
+        calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}
+        latest: dict[int, HistoryEntry] = {}
+        for entry in entries:
+            if entry.type == "invoke":
+                latest[entry.process] = entry
+            asked = latest.get(entry.process, entry)
+            calls[asked.number] = asked, None if entry.type == "invoke" else entry
+        held: dict[str, Counter[Hashable]] = {}
+        first_open: dict[str, int] = {}
+        for number, (asked, answered) in calls.items():
+            for reading in form.read(asked, answered):
+                match reading:
+                    case Exchange(Enqueue(key=key, element=element), Ok() | Indeterminate()):
+                        held.setdefault(key, Counter())[identity(element)] += 1
+                    case Exchange(Dequeue(key=key), Ok(values=(taken,))):
+                        held.setdefault(key, Counter())[identity(taken)] -= 1
+                    case Exchange(Dequeue(key=key), Indeterminate()) if asked.f == "drain":
+                        first_open.setdefault(key, number)
+                    case _:
+                        pass
+        unseen = {at: (+held.get(key, Counter())).total() for key, at in first_open.items()}
+        return replace(form, unseen=unseen)
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
         if asked.f != "drain":
             yield from super(Queues, self).read(asked, answered)
             return
-        if answered is None or answered.type == "info":
-            raise Unreadable(
-                "the queue cannot be checked: this drain has an unknown outcome,"
-                " so it may have removed any element",
-                asked,
-                "f",
-            )
-        if answered.type == "fail":
-            return
-        key = self.split(asked)[0]
-        taken = self.split(answered)[1]
-        if not isinstance(taken, list):
+        key, given = self.split(asked)
+        key, taken = (key, None) if answered is None else self.split_answer(key, answered)
+        is_ok = answered is not None and answered.type == "ok"
+        if answered is not None and is_ok and not isinstance(taken, list | None):
             raise Unreadable("a drain must return a list of all elements that it took", answered)
-        for element in taken:
-            yield Exchange(Dequeue(key), Ok((scalar(element),)))
+        if not is_ok:
+            yield from [Exchange(Dequeue(key), unanswered(answered))] * (
+                self.unseen.get(asked.number) or 1
+            )
+        elif not taken:
+            yield Exchange(Dequeue(key), Ok())
+        if isinstance(taken, list) and answered is not None and answered.type != "fail":
+            # Even a drain of unknown outcome may say what it received before it broke off.
+            yield from (Exchange(Dequeue(key), Ok((scalar(element),))) for element in taken)
+        if given != taken:
+            yield from unused_argument(given, asked)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
@@ -113,15 +177,7 @@ class Queues(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        return Ok((scalar(told),)) if isinstance(call, Dequeue) and told is not None else Ok()
-
-
-def _collection(told: Data, nil_is_absent: bool) -> Ok | LeftOut:
-    """Return the outcome of a read of a whole set or list, given the value that the read saw.
-
-    A read of nil saw an empty collection if ``nil_is_absent``; otherwise it is left out.
-    """
-    if told is None:
-        return Ok(((),)) if nil_is_absent else NIL
-    return Ok((elements(told),))
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if isinstance(call, Dequeue) and told is not None:
+            return answered_with(call, scalar(told))
+        return super(Queues, self).answer(call, given, told, entry)

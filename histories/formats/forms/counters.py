@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
 from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import NIL, Objects, in_words, integer, is_integer, scalar
+from hearsay.histories.formats.forms.base import (
+    NIL,
+    Objects,
+    answered_with,
+    in_words,
+    integer,
+    is_integer,
+    number,
+    scalar,
+    unused_argument,
+    unused_fields,
+)
 
-_TELL_SUMS: Final = frozenset({"", "read", "get", "add", "increment", "inc", "txn"})
-NO_SUM: Final = LeftOut("reads whose answer is not a whole number")
+_TELL_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
+NO_SUM: Final = LeftOut("reads whose answer is not a number")
+_TOKENS: Final = ("fence", "token", "fencing-token")
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,12 +38,14 @@ class Counters(Objects):
         frozenset({"read", "increment", "txn"}), steps=frozenset({"read"})
     )
     only_key: ClassVar = "counter"
+    is_filled_in: ClassVar = False
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
+        tells_sums = asked.f in _TELL_SUMS or (asked.f == "add" and asked.value is None)
         match answered:
-            case HistoryEntry(type="ok", value=dict() as sums) if asked.f in _TELL_SUMS:
+            case HistoryEntry(type="ok", value=dict() as sums) if tells_sums:
                 reads = tuple(Read(in_words(key)) for key in sums)
-                yield Exchange(Txn("", reads), Ok(tuple(map(scalar, sums.values()))))
+                yield Exchange(Txn("", reads), Ok(tuple(map(scalar, map(number, sums.values())))))
             case _:
                 yield from super(Counters, self).read(asked, answered)
 
@@ -46,13 +60,16 @@ class Counters(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        is_number = is_integer(told) or isinstance(told, float)
+        # If an increment has an amount, the answer normally repeats it: it is not the sum.
+        if is_number and (isinstance(call, Read) or given is None):
+            return answered_with(call, scalar(number(told)))
         if isinstance(call, Increment):
-            # If the invocation has a number, the answer only repeats it: it is not the sum.
-            return Ok((told,)) if asked is None and is_integer(told) else Ok()
+            return super(Counters, self).answer(call, number(given), number(told), entry)
         if told is None:
-            return Ok((None,)) if self.nil_is_absent else NIL
-        return Ok((scalar(told),)) if is_integer(told) else NO_SUM
+            return answered_with(call, None) if self.nil_is_absent else (NIL,)
+        return (NO_SUM,)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +82,7 @@ class Locks(Objects):
 
     vocabulary: ClassVar = Vocabulary(frozenset({"acquire", "release"}))
     only_key: ClassVar = "lock"
+    is_filled_in: ClassVar = False
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         permits = value if is_integer(value) and value > 0 else 1
@@ -76,14 +94,19 @@ class Locks(Objects):
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        if not isinstance(call, Acquire):
-            return Ok()
-        if isinstance(told, dict):
-            tokens = [told[name] for name in ("fence", "token", "fencing-token") if name in told]
-            told = tokens[0] if tokens else None
-            return Ok((told,)) if is_integer(told) else Ok()
-        return Ok((told,)) if asked is None and is_integer(told) else Ok()
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        assert isinstance(call, Acquire | Release), "a lock has only these calls"
+        match told:
+            case dict() if isinstance(call, Acquire):
+                tokens = [name for name in _TOKENS if is_integer(told.get(name))][:1]
+                yield from answered_with(call, *(scalar(told[name]) for name in tokens))
+                yield from unused_fields(told, *tokens)
+            case _ if isinstance(call, Acquire) and given is None and is_integer(told):
+                yield from answered_with(call, told)
+            case _:
+                yield from super(Locks, self).answer(call, given, told, entry)
+        if given != call.permits:
+            yield from unused_argument(given, entry)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +121,7 @@ class Identifiers(Objects):
             raise self.unknown(asked)
         return GenerateId(key)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        if told is None:
-            raise Unreadable("a generate call must return the new identifier", answered)
-        return Ok((scalar(told),))
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if told is None or told is False:
+            raise Unreadable("a generate call must return the new identifier", entry)
+        return answered_with(call, scalar(told))

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from hearsay.histories.call import Call, Ok, Read, Txn, Write
+from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import LeftOut, Reading, Vocabulary
-from hearsay.histories.formats.forms.base import Objects, scalar
+from hearsay.histories.formats.form import Reading, Vocabulary
+from hearsay.histories.formats.forms.base import Objects, answered_with, scalar, unused_fields
 from hearsay.histories.formats.forms.transactions import REGISTERS
 
 
@@ -23,10 +23,11 @@ class Echoes(Objects):
 
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"read", "write"}))
     only_key: ClassVar = "echo"
+    is_filled_in: ClassVar = False
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         if asked.f == "txn":
-            return iter(REGISTERS.read(asked, answered))
+            return replace(REGISTERS, keys=self.keys).read(asked, answered)
         return super(Echoes, self).read(asked, answered)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
@@ -34,5 +35,8 @@ class Echoes(Objects):
             raise self.unknown(asked)
         return Txn(key, (Write(key, scalar(value)), Read(key)))
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        return Ok((scalar(told["echo"] if isinstance(told, dict) and "echo" in told else told),))
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if isinstance(told, dict) and "echo" in told and told != given:
+            extra = unused_fields(told, "echo", "type", "msg_id", "in_reply_to")
+            return *answered_with(call, scalar(told["echo"])), *extra
+        return answered_with(call, scalar(told))

@@ -8,10 +8,11 @@ from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Ok, Poll, Send, Txn, Value
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import in_edn, in_words, is_integer, scalar, unanswered
 from hearsay.histories.formats.forms.transactions import STORE
 
+_UNSENT: Final = LeftOut("sends that their :ok does not repeat")
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
 
@@ -77,6 +78,9 @@ class Logs:
         if answered is not None and answered.type == "ok":
             offsets = (offset for _, offset in sends)
             yield Exchange(Txn(STORE, (*steps, *polls)), Ok((*offsets, *seen)))
+            if asked.value is not None and asked is not answered:
+                meant = (_sent(step, ended=False) for step in _steps(asked) if step[0] == "send")
+                yield from (_UNSENT for send, _ in meant if send not in steps)
             return
         if steps or not polls:
             yield Exchange(Txn(STORE, steps), unanswered(answered))

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
-from hearsay.histories.call import Call, Ok, Read, Txn, Write
+from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Vocabulary
-from hearsay.histories.formats.forms.base import NIL, Objects, in_words
+from hearsay.histories.formats.form import LeftOut, Reading, Vocabulary
+from hearsay.histories.formats.forms.base import KeyNames, Objects, answered_with
 from hearsay.histories.formats.forms.transactions import REGISTERS
 
 
@@ -27,8 +27,12 @@ class Snapshots(Objects):
 
     def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         if asked.f == "txn":
-            return REGISTERS.read(asked, answered)
+            return replace(REGISTERS, keys=self.keys).read(asked, answered)
         return super(Snapshots, self).read(asked, answered)
+
+    def register(self, key: str, value: Data) -> str:
+        """Return the name of the register for ``value`` at ``key``."""
+        return f"{key}.{self.keys.of(value)}" if key else self.keys.of(value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,33 +55,32 @@ class Presence(Snapshots):
         for entry in entries:
             key, value = form.split(entry)
             if entry.f in ("write", "insert", "add") and value is not None:
-                written.setdefault(key, {})[_register(key, value)] = None
+                written.setdefault(key, {})[form.register(key, value)] = None
             elif entry.f in ("read", "get") and isinstance(value, list):
                 # Keep values that nobody wrote, too, so that the checker can report them.
-                written.setdefault(key, {}).update((_register(key, each), None) for each in value)
+                seen = (form.register(key, each) for each in value)
+                written.setdefault(key, {}).update(dict.fromkeys(seen))
         return replace(form, written=written)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "write" | "insert" | "add":
-                return Write(_register(key, value), 1)
+                return Write(self.register(key, value), 1)
             case "read" | "get":
                 return Txn(key, tuple(map(Read, self.written.get(key, ()))))
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
         match call, told:
             case Write(), _:
-                return Ok()
-            case _, list():
-                there = {_register(self.split(answered)[0], value) for value in told}
+                return super(Presence, self).answer(call, given, told, entry)
+            case _, list() | None:
+                there = {self.register(call.key, value) for value in told or ()}
                 known = self.written.get(call.key, {})
-                return Ok(tuple(1 if register in there else None for register in known))
-            case _, None:
-                return NIL
+                return answered_with(call, *(1 if each in there else None for each in known))
             case _:
-                return LeftOut("reads whose answer is not a collection")
+                return (LeftOut("reads whose answer is not a collection"),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,30 +93,24 @@ class Subkeys(Snapshots):
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent
-        return self
+        return replace(self, keys=KeyNames())
 
-    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
-        match answered:
-            case HistoryEntry(type="ok", value=[key, list() as seen]) if isinstance(call, Txn):
-                last = len(seen) - 1
-                reads = tuple(Read(_register(in_words(key), last - at)) for at in range(len(seen)))
-                return Exchange(
-                    Txn("", reads), Ok(tuple(None if value is None else 1 for value in seen))
-                )
-            case HistoryEntry(type="ok") if isinstance(call, Txn):
-                return LeftOut("reads whose answer is not [key [subkeys]]")
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        match call, told:
+            case Write(), _:
+                return super(Subkeys, self).answer(call, given, told, entry)
+            case _, [key, list() as seen]:
+                name = self.keys.of(key)
+                reads = tuple(Read(f"{name}.{at}") for at in reversed(range(len(seen))))
+                return answered_with(Txn("", reads), *(None if v is None else 1 for v in seen))
             case _:
-                return super(Subkeys, self).exchange(call, asked, answered)
+                return (LeftOut("reads whose answer is not [key [subkeys]]"),)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "write" | "insert":
-                return Write(in_words(value), 1)
+                return Write(self.keys.of(value), 1)
             case "read" | "get":
                 return Txn("", ())
             case _:
                 raise self.unknown(asked)
-
-
-def _register(key: str, value: Data) -> str:
-    return f"{key}.{in_words(value)}" if key else in_words(value)

@@ -2,68 +2,219 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import ClassVar
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import ClassVar, Final, Self
 
-from hearsay.histories.call import Append, Call, CompareAndSet, Ok, Read, Write
+from hearsay.histories.call import UNTOLD, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.form import LeftOut, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import NIL, Objects, scalar
+from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.forms.base import (
+    DELETES,
+    NIL,
+    READS,
+    Objects,
+    answered_with,
+    in_edn,
+    is_same,
+    is_status,
+    repeats,
+    scalar,
+    unanswered,
+    unused_answer,
+)
+
+CORRECTED: Final = LeftOut("values of writes whose :ok names another value, which was used instead")
+GUESSED: Final = LeftOut("nils in writes of unknown outcome, filled in from a later read")
+WAS_THERE: Final = LeftOut("answers that a delete found its key, of which the order is not judged")
+
+PREVIOUS: Final = "previous"
+"""The answer ``{:previous 3}`` says that the object held 3 just before the call."""
+
+_READS: Final = (*READS, "read-init")
+_WRITES: Final = ("write", "put", "set")
+_SWAPS: Final = ("swap", "get-and-set", "getset")
 
 
 @dataclass(frozen=True, slots=True)
 class Registers(Objects):
-    """The form of registers: ``:read``, ``:write 3``, and ``:cas [expected replacement]``."""
+    """The form of registers: ``:read``, ``:write 3``, ``:cas [old new]``, ``:swap 3``, ``:delete``.
+
+    A delete writes nil, so in a file with deletes a read of nil means that the key was absent. A
+    call that returns the old value, such as a swap, is a compare-and-set of exactly that value.
+
+    Attributes:
+        written: The key and value of every invocation of a write.
+        guessed: The values of unanswered writes that lack them, by the number of the invocation.
+    """
+
+    written: frozenset[tuple[str, Scalar]] = frozenset()
+    guessed: Mapping[int, Data] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     only_key: ClassVar = "register"
+    absent: ClassVar[Scalar] = None
+    """What the object holds after a delete."""
+
+    def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+        deletes = any(entry.f in DELETES for entry in entries)
+        form = super(Registers, self).suited_to(entries, nil_is_absent=nil_is_absent or deletes)
+        writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
+        written = frozenset((key, scalar(value)) for key, value in map(form.split, writes))
+        has_gaps = any(value is None or "nil" in str(value) for _, value in written)
+        return replace(form, written=written, guessed=form.guesses(entries) if has_gaps else {})
+
+    def guesses(self, entries: Sequence[HistoryEntry]) -> dict[int, Data]:
+        """Return a value for writes whose completion would have supplied it, but never came.
+
+        Each value that is read, though no call wrote it, goes to the earliest such write that fits.
+        """
+        calling: dict[int, HistoryEntry] = {}
+        unanswered_writes: dict[str, dict[int, Data]] = {}
+        explained: set[tuple[str, Scalar]] = set()
+        reads: list[tuple[int, str, Data]] = []
+        is_filled_in = False
+        for entry in entries:
+            key, value = self.split(entry)
+            if entry.f in _WRITES and entry.type == "invoke":
+                calling[entry.process] = entry
+                unanswered_writes.setdefault(key, {})[entry.number] = value
+                explained.add((key, scalar(value)))
+            elif (asked := calling.pop(entry.process, None)) and entry.type != "info":
+                asked_key, given = self.split(asked)
+                unanswered_writes[asked_key].pop(asked.number, None)
+                if entry.type == "ok" and not entry.returned:
+                    explained.add((asked_key, scalar(value)))
+                    is_filled_in |= repeats(value, given) and not is_same(value, given)
+            elif entry.f == "cas" and type(value) is list and value:
+                explained.add((key, scalar(value[-1])))
+            elif entry.f in _READS and entry.type == "ok" and value is not None:
+                reads.append((entry.number, key, value))
+        guessed: dict[int, Data] = {}
+        for read, key, value in reads if is_filled_in else ():
+            if (key, scalar(value)) not in explained:
+                explained.add((key, scalar(value)))
+                writes = unanswered_writes.get(key, {})
+                fitting = (at for at, given in writes.items() if repeats(value, given))
+                if (write := next(fitting, read)) < read:
+                    guessed[write] = value
+                    del writes[write]
+        return guessed
+
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
+        if asked.number in self.guessed:
+            call = self.call(self.split(asked)[0], self.guessed[asked.number], asked)
+            return Exchange(call, unanswered(answered)), GUESSED
+        return super(Registers, self).read(asked, answered)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
-            case "read" | "get" | "read-init":
+        match value:
+            case _ if asked.f in _READS:
                 return Read(key)
-            case "write" | "put" | "set":
+            case _ if asked.f in _WRITES or asked.f in _SWAPS:
                 return Write(key, scalar(value))
-            case "cas":
-                match value:
-                    case [expected, replacement]:
-                        return CompareAndSet(key, scalar(expected), scalar(replacement))
-                    case _:
-                        raise Unreadable(
-                            "a compare-and-set needs two values, [expected replacement]", asked
-                        )
+            case _ if asked.f in DELETES:
+                return Write(key, self.absent)
+            case [expected, replacement] if asked.f == "cas":
+                return CompareAndSet(key, scalar(expected), scalar(replacement))
+            case _ if asked.f == "cas":
+                raise Unreadable(
+                    "a compare-and-set needs two values, [expected replacement]", asked
+                )
             case _:
                 raise self.unknown(asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if isinstance(call, Read):
+            is_blank = told is None and not self.nil_is_absent
+            return (NIL,) if is_blank else answered_with(call, scalar(told))
+        if isinstance(told, dict) and list(told) == [PREVIOUS] and not is_same(told, given):
+            return self.replacing(call, scalar(told[PREVIOUS]))
         match call:
-            case Read():
-                return NIL if told is None and not self.nil_is_absent else Ok((scalar(told),))
-            case CompareAndSet(expected=expected):
-                return Ok((expected,))
+            case Write() if entry.f in _SWAPS:
+                return self.replacing(call, scalar(told))
+            case CompareAndSet():
+                return _compared(call, given, told, entry)
+            case Write() if entry.f in DELETES:
+                return self._deleted(call, given, told, entry)
+            case Write() if not (told is None or is_status(told) or is_same(told, given)):
+                return self._corrected(call, given, told, entry)
             case _:
-                return Ok()
+                return super(Registers, self).answer(call, given, told, entry)
+
+    def replacing(self, call: Call, old: Scalar) -> Iterable[Reading]:
+        """Return the operation for an update that found the value ``old``."""
+        if isinstance(call, Write):
+            call = CompareAndSet(call.key, old, call.value)
+        return answered_with(call, old)
+
+    def _deleted(
+        self, call: Write, given: Data, told: Data, entry: HistoryEntry
+    ) -> Iterator[Reading]:
+        """Yield the operations of a delete, which may answer whether the key was there."""
+        if told is False:
+            yield Exchange(Read(call.key), Ok((None,)))
+            return
+        yield Exchange(call, Ok())
+        if told is True and entry.returned:
+            yield WAS_THERE
+            if self.absent is None:  # A text may be there, and yet be empty.
+                yield Exchange(CompareAndSet(call.key, None, None), Ok((UNTOLD,)))
+        yield from unused_answer(given, told, entry)
+
+    def _corrected(
+        self, call: Write, given: Data, told: Data, entry: HistoryEntry
+    ) -> Iterable[Reading]:
+        """Return a write whose completion has another value; as in Knossos, that one counts."""
+        is_like = type(told) is type(given)
+        if entry.returned or not is_like:
+            return super(Registers, self).answer(call, given, told, entry)
+        if (call.key, scalar(told)) in self.written:
+            raise Unreadable(
+                f"the write of {in_edn(given)[:40]} answers {in_edn(told)[:40]}, the value of "
+                f"another write; if writes return the old value, use --rename {entry.f}=swap",
+                entry,
+            )
+        return Exchange(Write(call.key, scalar(told)), Ok()), CORRECTED
 
 
 @dataclass(frozen=True, slots=True)
-class Texts(Objects):
-    """Parses ``:put``, ``:append`` and ``:get`` on strings, as in Porcupine's key-value tests."""
+class Texts(Registers):
+    """The form of strings, as in Porcupine's key-value tests: registers with ``:append``.
 
-    vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "append"}))
+    A ``:get-and-append`` returns the old string.
+    """
+
+    vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "append", "cas"}))
     only_key: ClassVar = "text"
+    absent: ClassVar[Scalar] = ""
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
-        match asked.f:
-            case "read" | "get":
-                return Read(key)
-            case "write" | "put" | "set":
-                return Write(key, scalar(value))
-            case "append":
-                return Append(key, scalar(value))
-            case _:
-                raise self.unknown(asked)
+        if asked.f in ("append", "get-and-append"):
+            return Append(key, scalar(value))
+        return super(Texts, self).call(key, value, asked)
 
-    def answer(self, call: Call, asked: Data, told: Data, answered: HistoryEntry) -> Ok | LeftOut:
-        if not isinstance(call, Read):
-            return Ok()
-        return NIL if told is None and not self.nil_is_absent else Ok((scalar(told),))
+    def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if entry.f == "get-and-append" and not isinstance(told, dict):
+            return self.replacing(call, scalar(told))
+        return super(Texts, self).answer(call, given, told, entry)
+
+    def replacing(self, call: Call, old: Scalar) -> Iterable[Reading]:
+        if isinstance(call, Append):
+            call = Write(call.key, f"{old or ''}{call.element}")
+        return super(Texts, self).replacing(call, old)
+
+
+def _compared(
+    call: CompareAndSet, given: Data, told: Data, entry: HistoryEntry
+) -> Iterable[Reading]:
+    """Return a compare-and-set that ended "ok", which means "swapped" unless it answered false."""
+    if told is False:
+        return answered_with(call, UNTOLD)
+    if any(unused_answer(given, told, entry)) and not is_same(scalar(told), call.replacement):
+        raise Unreadable(
+            f"a compare-and-set answers {in_edn(told)[:40]}, which does not say whether it swapped;"
+            " it must answer true or false, or repeat [expected replacement]",
+            entry,
+        )
+    return answered_with(call, call.expected)

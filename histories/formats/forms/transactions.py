@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Final, Literal, Self, TypeAlias
 
 import msgspec
@@ -11,21 +11,36 @@ from msgspec import Meta, Struct
 
 from hearsay.histories.call import (
     Append,
+    Failed,
     Indeterminate,
     Micro,
     Ok,
-    Outcome,
     Read,
     Txn,
     Value,
     Write,
 )
-from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
-from hearsay.histories.formats.form import Exchange, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import elements, in_edn, in_words, scalar, unanswered
+from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry, Members
+from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
+from hearsay.histories.formats.forms.base import (
+    REFUSED,
+    KeyNames,
+    elements,
+    in_edn,
+    in_order,
+    in_words,
+    is_status,
+    repeats,
+    scalar,
+    unanswered,
+)
 
 STORE: Final = ""
-"""The dummy ``Txn.key`` of all transactions: they share one store, which needs no name."""
+"""The ``Txn.key`` of transactions that all share one store, which needs no name."""
+
+UNTOLD_READS: Final = LeftOut(
+    "transactions whose :ok does not say what was read, but for their writes"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +51,15 @@ class Transactions:
     reads. There ``[k [a b]]`` describes a key with two cells, and nil leaves a cell alone. So
     ``:insert [k [nil 7]]`` is the transaction "if both cells of k are empty, set the second to 7".
 
+    With Jepsen's independent keys the value is ``[store steps]``, and each store has keys of its
+    own. Key x of store 3 is named "3 x".
+
     Attributes:
         writes: The steps allowed besides reads: "append" (lists), "write" (registers), or both.
     """
 
     writes: tuple[str, ...]
+    keys: KeyNames = field(default_factory=KeyNames, compare=False, repr=False)
 
     @property
     def vocabulary(self) -> Vocabulary:
@@ -49,41 +68,58 @@ class Transactions:
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent  # In this form, nil always means that the key is absent.
-        return self
+        return replace(self, keys=KeyNames())
 
-    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> tuple[Reading]:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterable[Reading]:
         if type(asked) is type(answered) is UsualOnLists and answered.type == "ok":
-            usual = _usual(asked.value, answered.value)
+            usual = _usual(asked.value, answered.value, self.keys)
             if usual is not None:
                 return (usual,)
-        micro = tuple(self._step(step, asked) for step in self._steps(asked))
-        if answered is not None and answered.type == "ok" and answered.value is None:
-            # The results of its reads are unknown, but its writes took effect.
-            micro = tuple(step for step in micro if type(step) is not Read) or micro
-        return (Exchange(Txn(STORE, micro), self._outcome(micro, answered)),)
+        return self._read(asked, answered)
 
-    def _outcome(self, micro: tuple[Micro, ...], answered: HistoryEntry | None) -> Outcome:
+    def _read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
+        store, given = _split(asked)
         if answered is None or answered.type != "ok":
-            return unanswered(answered)
-        reads = any(type(step) is Read for step in micro)
-        if answered.value is None:
-            return Indeterminate("the answer does not say what was read") if reads else Ok()
-        steps = self._steps(answered)
-        if tuple(self._step(step, answered) for step in steps) != micro:
+            yield Exchange(self._txn(store, self._steps(given, asked), asked), unanswered(answered))
+            return
+        other, told = _split(answered)
+        if told is None or is_status(told):
+            txn = self._txn(store, self._steps(given, asked), asked)
+            # The results of its reads are unknown, but its writes took effect.
+            writes = tuple(step for step in txn.micro if type(step) is not Read)
+            if told is False:
+                yield from (Exchange(txn, Failed("answered false")), REFUSED)
+            elif writes or not txn.micro:
+                yield Exchange(Txn(txn.key, writes), Ok())
+                yield from [UNTOLD_READS] * (writes != txn.micro)
+            else:
+                yield Exchange(txn, Indeterminate("the answer does not say what was read"))
+            return
+        meant = None if given is None else self._txn(store, self._steps(given, asked), asked)
+        steps = self._steps(told, answered)
+        txn = self._txn(store if other is None else other, steps, answered)
+        if (
+            meant is not None
+            and txn != meant
+            and not (txn.key == meant.key and repeats(told, given))
+        ):
             raise Unreadable("the completion and the invocation have different steps", answered)
-        return Ok(tuple(self._seen(step) for step in steps if step[0] in _READS)) if reads else Ok()
+        seen = (self._seen(step, answered) for step in steps if step[0] in _READS)
+        yield Exchange(txn, Ok(tuple(seen)))
 
-    def _seen(self, step: list[Data]) -> Value:
+    def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
+        micro = tuple(self._step(store, step, entry) for step in steps)
+        return Txn(STORE if store is None else self.keys.of(store), micro)
+
+    def _seen(self, step: list[Data], entry: HistoryEntry) -> Value:
         value = step[2] if len(step) > 2 else None
-        if "append" not in self.writes:
-            return scalar(value)
-        return () if value is None and "write" not in self.writes else elements(value)
+        if "write" not in self.writes:
+            return in_order(value, entry)
+        is_whole = "append" not in self.writes or isinstance(value, Members | dict)
+        return scalar(value) if is_whole else elements(value)
 
-    def _steps(self, entry: HistoryEntry) -> list[list[Data]]:
-        match entry.value:
-            case [_Append() | _Read(), *_]:
-                plain: list[list[Data]] = msgspec.to_builtins(entry.value)
-                return plain
+    def _steps(self, value: Data, entry: HistoryEntry) -> list[list[Data]]:
+        match value:
             case [key, [None, element]] if entry.f == "insert":
                 return self._insertion(key, "b", element)
             case [key, [element, None]] if entry.f == "insert":
@@ -102,17 +138,33 @@ class Transactions:
         cells: list[list[Data]] = [["r", f"{in_words(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{in_words(key)}.{cell}", element]]
 
-    def _step(self, step: Data, entry: HistoryEntry) -> Micro:
+    def _step(self, store: Data, step: list[Data], entry: HistoryEntry) -> Micro:
+        def name(key: Data) -> str:
+            return self.keys.of(key if store is None else [store, key])
+
         match step:
-            case ["r" | "read", key, *_]:
-                return Read(in_words(key))
+            case ["r" | "read", key] | ["r" | "read", key, _]:
+                return Read(name(key))
             case ["append", key, element] if "append" in self.writes:
-                return Append(in_words(key), scalar(element))
+                return Append(name(key), scalar(element))
             case ["w" | "write", key, value] if "write" in self.writes:
-                return Write(in_words(key), scalar(value))
+                return Write(name(key), scalar(value))
             case _:
                 known = " or ".join(_SPELLED[write] for write in ("read", *self.writes))
                 raise Unreadable(f"{in_edn(step)[:60]} is not a possible step; use {known}", entry)
+
+
+def _split(entry: HistoryEntry) -> tuple[Data, Data]:
+    """Return the store of a transaction (``None`` if it names none), and its steps."""
+    match entry.value:
+        case [_Append() | _Read(), *_]:
+            return entry.key, msgspec.json.decode(msgspec.json.encode(entry.value))
+        case [store, [] | [list(), *_] as steps]:
+            return store, steps
+        case [int() | str() as store, None | bool() as answer]:
+            return store, answer
+        case value:
+            return entry.key, value
 
 
 class _Append(
@@ -135,7 +187,12 @@ _Steps: TypeAlias = list[_Append | _Read]
 
 
 class UsualOnLists(
-    HistoryEntry, frozen=True, kw_only=True, gc=False, rename={"number": "index", "final": "final?"}
+    HistoryEntry,
+    frozen=True,
+    kw_only=True,
+    gc=False,
+    forbid_unknown_fields=True,
+    rename={"number": "index", "final": "final?"},
 ):
     """The usual shape of an entry in a list-append history, declared for fast decoding.
 
@@ -147,9 +204,11 @@ class UsualOnLists(
     process: Annotated[int, Meta(ge=0, le=PROCESS_MAX)]
     type: Literal["invoke", "ok", "fail", "info"]
     value: _Steps | None = None  # type: ignore[assignment]  # Structs instead of plain data.
+    key: None = None
+    node: str = ""
 
 
-def _usual(asked: _Steps | None, answered: _Steps | None) -> Exchange | None:
+def _usual(asked: _Steps | None, answered: _Steps | None, keys: KeyNames) -> Exchange | None:
     """Convert the steps of an invocation and its "ok" completion to a transaction (fast path).
 
     Return ``None`` if either list is missing, or if they differ in more than the values that were
@@ -161,9 +220,9 @@ def _usual(asked: _Steps | None, answered: _Steps | None) -> Exchange | None:
     seen: list[Value] = []
     for step, told in zip(asked, answered, strict=True):
         if type(step) is _Append and step == told:
-            micro.append(Append(str(step.key), step.element))
+            micro.append(Append(keys.of(step.key), step.element))
         elif type(step) is _Read and type(told) is _Read and step.key == told.key:
-            micro.append(Read(str(step.key)))
+            micro.append(Read(keys.of(step.key)))
             seen.append(told.seen or ())
         else:
             return None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self
 
@@ -10,12 +10,15 @@ from hearsay.histories.call import Call, Ok, Put, Read
 from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
 from hearsay.histories.formats.forms.base import (
+    KeyNames,
     Objects,
     in_words,
     integer,
     is_integer,
     scalar,
     unanswered,
+    unused_answer,
+    unused_fields,
 )
 
 NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
@@ -45,25 +48,37 @@ class Versions(Objects):
             isinstance(value, list) and len(value) == 2 and isinstance(value[1], list | dict)
             for value in puts
         )
-        return replace(self, keyed=keyed, nil_is_absent=nil_is_absent)
+        return replace(self, keyed=keyed, nil_is_absent=nil_is_absent, keys=KeyNames())
 
     def split(self, entry: HistoryEntry) -> tuple[str, Data]:
         if entry.key is None:
             match entry.value:
                 case [key, value, version]:
-                    return in_words(key), [value, version]
+                    return self.keys.of(key), [value, version]
                 case dict() as told if (key := _field(told, "key")) is not None:
-                    return in_words(key), told
+                    return self.keys.of(key), told
                 case str() | int() as key if entry.type == "invoke" and entry.f in _GETS:
-                    return in_words(key), None
+                    return self.keys.of(key), None
                 case _:
                     pass
         return super(Versions, self).split(entry)
 
-    def exchange(self, call: Call, asked: Data, answered: HistoryEntry | None) -> Reading:
+    def read(self, asked: HistoryEntry, answered: HistoryEntry | None) -> Iterator[Reading]:
+        key, given = self.split(asked)
+        key, told = (key, None) if answered is None else self.split_answer(key, answered)
+        call = self.call(key, given, asked)
+        yield self._exchange(call, told, answered)
+        yield from unused_fields(given, *_FIELDS)
+        if answered is None or answered.type != "ok":
+            return
+        if isinstance(told, dict):
+            yield from unused_fields(told if told != given else None, *_FIELDS)
+        elif isinstance(call, Put) and told is not False:
+            yield from unused_answer(given, told, answered)
+
+    def _exchange(self, call: Call, told: Data, answered: HistoryEntry | None) -> Reading:
         if answered is None:
             return Exchange(call, unanswered(answered))
-        told = self.split(answered)[1]
         error = f"{answered.error} {in_words(_field(told, 'err'))}".lower()
         if isinstance(call, Put):
             if "maybe" in error:
@@ -71,8 +86,11 @@ class Versions(Objects):
             mismatch = "errversion" if answered.type == "info" else "version"
             if mismatch in error or "nokey" in error:
                 return Exchange(call, Ok((False,)))
-            refused = answered.type != "ok"
-            return Exchange(call, unanswered(answered) if refused else Ok((True,)))
+            if answered.type != "ok":
+                return Exchange(call, unanswered(answered))
+            if error.strip() not in ("", "ok"):
+                raise Unreadable(f"a put ends :ok, but with the error {error.strip()!r}", answered)
+            return Exchange(call, Ok((told is not False,)))
         if "nokey" in error:
             return Exchange(call, Ok((None,)))
         if answered.type != "ok":
@@ -96,6 +114,7 @@ class Versions(Objects):
         return Put(key, scalar(pair[0]), integer(pair[1], asked))
 
 
+_FIELDS: Final = ("key", "value", "version", "err")
 _PUTS: Final = frozenset({"put", "write"})
 _GETS: Final = frozenset({"get", "read"})
 

@@ -26,7 +26,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
-from hearsay.histories.formats.entry import Data
+from hearsay.histories.formats.entry import Data, Members
 from hearsay.histories.formats.forms.base import in_edn
 
 DEPTH_MAX: Final = 64
@@ -233,7 +233,7 @@ def _plain(value: Any) -> Data:
     if type(value) is not dict:
         return value  # type: ignore[no-any-return]  # A JSON scalar.
     if "#" in value:
-        return _plain(value["#"])
+        return Members(_plain(value["#"]))  # type: ignore[arg-type]  # The argument is a list.
     return _map(_plain(value[""]))  # type: ignore[arg-type]  # The argument is a list.
 
 
@@ -244,7 +244,7 @@ def _map(items: list[Data]) -> dict[Data, Data]:
     try:
         made = dict(zip(items[::2], items[1::2], strict=True))
     except TypeError:  # A key is a collection.
-        names = [in_edn(key) if type(key) in _COLLECTIONS else key for key in items[::2]]
+        names = [in_edn(key) if isinstance(key, list | dict) else key for key in items[::2]]
         made = dict(zip(names, items[1::2], strict=True))
     if 2 * len(made) != len(items):
         raise ValueError("a key occurs twice in one map")

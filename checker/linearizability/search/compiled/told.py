@@ -20,7 +20,7 @@ from hearsay.checker.base import Model
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import ANY, ASK
 from hearsay.checker.models.text import Text, text_of
-from hearsay.histories.call import Add, Append, Contains, Ok, Read, Remove, Value, Write
+from hearsay.histories.call import UNTOLD, Add, Append, Contains, Ok, Read, Remove, Value, Write
 from hearsay.histories.op import Op, answer_of
 
 _ABSENT: Final = 0
@@ -103,6 +103,8 @@ def _read(op: Op) -> str | None:
 
 def _found(answer: Value) -> int:
     """Map a set's answer True to ``_PRESENT``, False to ``_ABSENT``, others to ``_NEITHER``."""
+    if answer == UNTOLD:
+        return ANY
     return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
 
 
