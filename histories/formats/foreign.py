@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Final
 
+from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats import isolation, porcupine
 from hearsay.histories.formats.documents import Documents
 from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.exported import events_in
 from hearsay.histories.formats.form import Form, Unreadable
 from hearsay.histories.formats.forms.transactions import LISTS, UsualOnLists
 from hearsay.histories.formats.jepsen import Jepsen, Strange, numbered
@@ -15,6 +19,8 @@ from hearsay.histories.formats.logs import LogFile
 from hearsay.histories.formats.operations import Assembled, assemble
 from hearsay.histories.formats.source import Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import values
+from hearsay.histories.history import History
+from hearsay.histories.pairing import pair
 
 _LOGS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
 _WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page")
@@ -31,7 +37,7 @@ def read_foreign(
     """
     jepsen = Jepsen(renamed)
     usual = UsualOnLists if form == LISTS and not renamed else None
-    try:
+    with _placed(source, format_):
         return assemble(
             _entries(Documents(source, usual), format_, jepsen, progress),
             form,
@@ -39,6 +45,28 @@ def read_foreign(
             nil_is_absent=format_.startswith("porcupine"),
             in_order=format_ not in _WITHOUT_ORDER,
         )
+
+
+def read_export(
+    source: TextFile, form: Form, renamed: Mapping[str, str], progress: Progress
+) -> tuple[History, tuple[Event, ...], tuple[tuple[str, int], ...]]:
+    """Read the export of a run; return its history, its journal, and what was left out.
+
+    Raises:
+        UnreadableHistory, MalformedHistory: See ``read.read_history``.
+    """
+    left_out = Counter[str]()
+    with _placed(source, "jepsen-edn"):
+        events = events_in(Documents(source).maps(progress), form, Jepsen(renamed), left_out)
+    history = pair(events.values(), file=str(source.path), lines=(at + 1 for at in events))
+    return history, tuple(events.values()), tuple(left_out.items())
+
+
+@contextmanager
+def _placed(source: TextFile, format_: str) -> Iterator[None]:
+    """Turn an error about a record into a ``MalformedHistory`` with its line and column."""
+    try:
+        yield
     except Strange as strange:
         place = _place(source, format_, strange.number, strange.field)
         raise source.broken(strange.problem, place, strange.field or None) from strange

@@ -6,9 +6,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, assert_never, cast
 
-from msgspec.structs import replace
-
 from hearsay.histories.call import (
+    UNTOLD,
     Acquire,
     Add,
     Append,
@@ -39,32 +38,45 @@ from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.forms.base import in_edn
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId
+from hearsay.histories.values import same
 
 NEMESIS: Final = ":nemesis"
 
 
 @dataclass(frozen=True, slots=True)
-class _Line:
-    """One output line.  ``process`` and ``value`` are EDN text; ``order`` breaks ties in time."""
+class Line:
+    """One output line.
+
+    ``order`` breaks ties in time.  ``process`` and ``value`` are EDN text, and so is ``more``:
+    further fields, each after a comma.  ``op`` is the operation that the line completes, if any.
+    """
 
     time: Nanos
-    order: int
+    order: tuple[int, ...]
     process: str
     type: str
     f: str
     value: str
     error: str | None = None
+    more: str = ""
+    op: Op | None = None
 
     def edn(self, index: int) -> str:
         error = "" if self.error is None else f":error {in_edn(self.error)}, "
         return (
             f"{{{error}:f :{self.f}, :index {index}, :process {self.process}, "
-            f":time {self.time}, :type :{self.type}, :value {self.value}}}"
+            f":time {self.time}, :type :{self.type}, :value {self.value}{self.more}}}"
         )
 
 
 def jepsen_edn(history: History) -> Iterator[str]:
-    """Yield the lines of a history in the order of time.
+    """Yield the text of each line of ``lines_of``."""
+    for index, line in enumerate(lines_of(history)):
+        yield line.edn(index)
+
+
+def lines_of(history: History) -> list[Line]:
+    """Return the lines of a history in the order of time.
 
     Values are pairs ``[key value]``, as with ``jepsen.independent``. A compare-and-set that found
     another value is written as ``:fail``, and so is a put whose version did not match. An
@@ -79,14 +91,12 @@ def jepsen_edn(history: History) -> Iterator[str]:
     in_txns = Txn in kinds and not is_bank
     lines = [
         line
-        for op in (map(_in_txn, history.ops) if in_txns else history.ops)
-        for line in _of_op(op, end, is_bank=is_bank)
+        for op in history.ops
+        for line in _of_op(op, _in_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
     ]
     lines += _moves(history.ops)
     lines += [line for fault in history.faults for line in _of_fault(fault)]
-    lines.sort(key=lambda line: (line.time, line.order))
-    for index, line in enumerate(lines):
-        yield line.edn(index)
+    return sorted(lines, key=lambda line: (line.time, line.order))
 
 
 def _end(history: History) -> Nanos:
@@ -97,23 +107,28 @@ def _end(history: History) -> Nanos:
     return Nanos(max(times, default=0) + 1)
 
 
-def _in_txn(op: Op) -> Op:
-    return replace(op, call=Txn("", (op.call,))) if isinstance(op.call, Micro) else op
+def _in_txn(call: Call) -> Call:
+    return Txn("", (call,)) if isinstance(call, Micro) else call
 
 
-def _of_op(op: Op, end: Nanos, *, is_bank: bool) -> Iterator[_Line]:
-    f = "read" if is_bank and isinstance(op.call, Txn) else str(op.call.__struct_config__.tag)
+def _of_op(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
+    """Yield the invocation and the completion of ``op``, written as ``call``."""
+    f = "read" if is_bank and isinstance(call, Txn) else str(call.__struct_config__.tag)
+    process = str(op.process)
     # At the same instant completions come before invocations, as in a journal.
-    yield _Line(op.invoked, 1, str(op.process), "invoke", f, _value(op.call, None, is_bank=is_bank))
+    yield Line(
+        op.invoked, (1, op.index, 0), process, "invoke", f, _value(call, None, is_bank=is_bank)
+    )
     completed = end if op.completed == FOREVER else op.completed
-    kind, error = _ending(op.call, op.outcome)
+    kind, error = _ending(call, op.outcome)
     answered = op.outcome.values if isinstance(op.outcome, Ok) else None
-    order = 2 if completed == op.invoked else 0
-    value = _value(op.call, answered, is_bank=is_bank)
-    yield _Line(completed, order, str(op.process), kind, f, value, error)
+    order = (1, op.index, 1) if completed == op.invoked else (0,)
+    value = _value(call, answered, is_bank=is_bank)
+    node = f", :node {in_edn(op.node)}" if op.node else ""
+    yield Line(completed, order, process, kind, f, value, error, node, op)
 
 
-def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
+def _moves(ops: Iterable[Op]) -> Iterator[Line]:
     """Yield the extra ``:assign`` lines that make polls from an unexpected offset legal.
 
     Jepsen's Kafka test expects a process to poll each log from where it last stopped. Our polls may
@@ -128,7 +143,7 @@ def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
         if any(known.get(poll.key, poll.start) != poll.start for poll in polls):
             known.clear()
             for kind in ("invoke", "ok"):
-                yield _Line(op.invoked, 0, str(op.process), kind, "assign", "[]")
+                yield Line(op.invoked, (1, op.index, -1), str(op.process), kind, "assign", "[]")
         if isinstance(op.outcome, Ok):
             answered = (step for step in op.call.micro if isinstance(step, Read | Send | Poll))
             for step, answer in zip(answered, op.outcome.values, strict=True):
@@ -137,16 +152,18 @@ def _moves(ops: Iterable[Op]) -> Iterator[_Line]:
                     known[step.key] = answer[-2] + 1
 
 
-def _of_fault(fault: FaultWindow) -> Iterator[_Line]:
+def _of_fault(fault: FaultWindow) -> Iterator[Line]:
     nodes = in_edn(list(fault.nodes))
-    yield _Line(fault.began, 3, NEMESIS, "info", f"start-{fault.kind}", nodes, fault.detail)
-    yield _Line(fault.ended, 3, NEMESIS, "info", f"stop-{fault.kind}", nodes, fault.evidence)
+    yield Line(fault.began, (2,), NEMESIS, "info", f"start-{fault.kind}", nodes, fault.detail)
+    yield Line(fault.ended, (2,), NEMESIS, "info", f"stop-{fault.kind}", nodes, fault.evidence)
 
 
 def _ending(call: Call, outcome: Outcome) -> tuple[str, str | None]:
     match outcome:
-        case Ok(values=(held,)) if isinstance(call, CompareAndSet) and held != call.expected:
-            return "fail", f"held {held}"
+        case Ok(values=(held,)) if isinstance(call, CompareAndSet) and not same(
+            held, call.expected
+        ):
+            return "fail", "mismatch" if held == UNTOLD else f"held {held}"
         case Ok(values=(False,)) if isinstance(call, Put):
             return "fail", "ErrVersion"
         case Ok(values=()) if isinstance(call, Put):
@@ -185,7 +202,7 @@ def _value(call: Call, answered: tuple[Value, ...] | None, *, is_bank: bool) -> 
         case Append() | Add() | Enqueue():
             return _edn(call.key, call.element)
         case Remove() | Contains():
-            return _edn(call.key, call.element if answered is None else told)
+            return _edn(call.key, call.element if told in (None, UNTOLD) else told)
         case Increment(by=by):
             return _edn(call.key, by)
         case Acquire() if told is not None:

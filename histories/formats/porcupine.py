@@ -253,6 +253,11 @@ class _Struct:
         """Remove and return the first of these fields that is there; ``None`` if none is."""
         return next((self._left.pop(name) for name in names if name in self._left), None)
 
+    def flag(self, *names: str) -> bool | None:
+        """Like ``take``, but only for a field that is true or false, or 1 or 0."""
+        flags = [name for name in names if self._left.get(name) in (True, False)]
+        return bool(self.take(*flags)) if flags else None
+
     def drop_zeros(self, *names: str) -> None:
         """Remove these fields if they hold a zero value: other kinds of calls use them."""
         for name in names:
@@ -289,7 +294,7 @@ def _argument(f: str, given: _Struct) -> Data:
 
 def _answer(f: str, told: _Struct) -> Data:
     """Return the answer in an Output; false stands for "not there" and for "not done"."""
-    there, done = told.take(*_PRESENCE), told.take(*_SUCCESS)
+    there, done = told.flag(*_PRESENCE), told.flag(*_SUCCESS)
     answer: Data
     if f in READS or f in _TAKES:
         value, version = told.take(*_VALUES), told.take("version")
@@ -310,7 +315,7 @@ def _answer(f: str, told: _Struct) -> Data:
 
 
 def _error_in(told: _Struct) -> str:
-    is_unknown, error = told.take("unknown"), _error(told.take("err", "error"))
+    is_unknown, error = told.flag("unknown"), _error(told.take("err", "error"))
     return "unknown" if is_unknown else error
 
 

@@ -15,7 +15,8 @@ import msgspec
 
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.foreign import read_foreign
+from hearsay.histories.formats.exported import EXPORT_BEGINS, opening_in
+from hearsay.histories.formats.foreign import read_export, read_foreign
 from hearsay.histories.formats.form import Form
 from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, file_of
 from hearsay.histories.formats.syntax.edn import Fault, spans
@@ -93,6 +94,9 @@ def read_history(
         case "notation":
             text = "".join(source.pieces(progress))
             return Reading(_notation(text, str(source.path)), chosen)
+        case "jepsen-edn" if beginning.startswith(EXPORT_BEGINS):
+            history, events, left_out = read_export(source, form, rename, progress)
+            return Reading(history, chosen, left_out=left_out, events=events)
         case _:
             made = read_foreign(source, chosen, form, rename, progress)
             return Reading(
@@ -101,12 +105,14 @@ def read_history(
 
 
 def opening_of(path: Path) -> Opened | None:
-    """Return the ``Opened`` event on a journal's first line; ``None`` if there is no such event.
+    """Return the ``Opened`` event on the first line of a journal or a run's export, if any.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
     """
     line, _, _ = TextFile(file_of(path)).beginning(_LOOKED_AT).partition("\n")
+    if line.startswith(EXPORT_BEGINS):
+        return opening_in(line)
     try:
         return msgspec.json.decode(line, type=Opened)
     except msgspec.DecodeError:

@@ -170,7 +170,7 @@ def readings(form: Form, *calls: Asked, final: Iterable[int] = ()) -> list[Readi
         (Logs(), ("poll", None, "ok", {}), Exchange(Txn("", ()), Ok())),
         (
             Subkeys(),
-            ("read", None, "ok", [3, [None, "a", "b"]]),
+            ("read", None, "ok", [3, [None, "3_1", "3_0"]]),
             Exchange(Txn("", (Read("3.2"), Read("3.1"), Read("3.0"))), Ok((None, 1, 1))),
         ),
     ],

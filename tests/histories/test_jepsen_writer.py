@@ -4,49 +4,25 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.harness.exploration.swarm import draw_plan
+from hearsay.checker.verdict import Invalid
 from hearsay.harness.judging.judge import judge
-from hearsay.harness.simulated.run import simulate
 from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.formats.form import Form
 from hearsay.histories.formats.forms.counters import Locks
 from hearsay.histories.formats.forms.registers import Registers
-from hearsay.histories.formats.forms.transactions import ANY_STORE
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos
-from hearsay.workloads.catalogue import WORKLOADS, workload
+from hearsay.workloads.catalogue import workload
 from tests.ops import op_of
 
 
 def read_back(history: History, file: Path, form: Form) -> Reading:
     file.write_text("".join(f"{line}\n" for line in jepsen_edn(history)), encoding="utf-8")
     return read_history(file, form, format="jepsen-edn")
-
-
-@pytest.mark.parametrize("name", sorted(WORKLOADS))
-def test_a_run_of_every_workload_is_judged_alike_when_read_back(name: str, tmp_path: Path) -> None:
-    given = {"workload": name, "faults": ("partition", "kill"), "nodes": 3, "time_s": 4.0}
-    plan = draw_plan(7, given)
-    history = simulate(plan).history()
-    # Batches of raw log entries are written as transactions that append.
-    form = ANY_STORE if name == "log" else workload(name).form
-    reading = read_back(history, tmp_path / "history.edn", form)
-    again = reading.history
-    # Some reads of nil are left out: nil means "absent" to Hearsay, but "no answer" to Jepsen.
-    assert len(again.ops) + sum(count for _, count in reading.left_out) == len(history.ops)
-    for checker in workload(name).checkers():
-        assert isinstance(judge(checker, history, Budget()), Valid), checker.name
-    if name == "log":
-        return  # Jepsen's histories cannot express log entries that no client wrote.
-    for checker in workload(name).checkers():
-        assert isinstance(judge(checker, again, Budget()), Valid), checker.name
 
 
 def history_of(*answers: Ok | Failed | Indeterminate) -> History:

@@ -9,8 +9,9 @@ from typing import Final, TextIO, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
-from hearsay.harness.cli.inspecting.source import LoadedHistory, read_source
+from hearsay.harness.cli.inspecting.source import LoadedHistory, form_of, read_source
 from hearsay.harness.cli.inspecting.target import history_file
+from hearsay.harness.cli.terminal import print_error
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.export.dot import dot
@@ -23,7 +24,9 @@ from hearsay.harness.limits import not_one_of
 from hearsay.harness.report.from_run import communication
 from hearsay.harness.run.verdict_file import read_verdicts
 from hearsay.harness.wall_clock import deadline_after
-from hearsay.histories.formats.jepsen_writer import jepsen_edn
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.formats.exported import export
+from hearsay.histories.quantities import counted
 
 CHECK_SECONDS: Final = 60.0
 """The time limit for the check that precedes an export to ShiViz.
@@ -75,6 +78,26 @@ def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Pr
     return prepare
 
 
+def _edn(source: LoadedHistory) -> Iterable[str]:
+    """Return the lines for Jepsen's tools, and say what the format cannot carry."""
+    opened = next((event for event in source.events[:1] if isinstance(event, Opened)), None)
+    lines, inexact = export(source.history, form_of(opened), source.events if opened else ())
+    fate = "is in the field :hearsay" if opened else "is lost"
+    if opened:
+        print_error(
+            "note: the run's options, and what happened to its nodes, are in entries with :f"
+            " :hearsay, which only Hearsay reads"
+        )
+    if inexact:
+        print_error(
+            f"note: Jepsen's fields cannot hold all of {counted(inexact, 'operation')}, such as a"
+            f" read of an absent key, or the value that a failed cas found; the rest {fate}"
+        )
+    if source.traces:
+        print_error("note: the nodes' traces are not exported, nor violations that only they show")
+    return lines
+
+
 def _csv(source: LoadedHistory) -> Write:
     return lambda file, _: write_csv(source.history, file)
 
@@ -108,7 +131,7 @@ OF_RUNS: Final = ("shiviz", "dot")
 
 FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
     "perfetto": ("perfetto.json", _text(lambda it: perfetto(it.history, it.traces), end="")),
-    "edn": ("edn", _text(lambda it: jepsen_edn(it.history))),
+    "edn": ("edn", _text(_edn)),
     "shiviz": ("shiviz.log", _text(_shiviz)),
     "csv": ("csv", _csv),
     "parquet": ("parquet", _parquet),

@@ -16,7 +16,6 @@ from hearsay.histories.formats.forms.base import (
     in_words,
     integer,
     scalar,
-    unused_argument,
     unused_fields,
 )
 
@@ -72,8 +71,6 @@ class Banks(Objects):
             yield from answered_with(snapshot, *(balance for _, balance in seen))
         else:
             yield NIL
-        if given != told:
-            yield from unused_argument(given, entry)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f, value:

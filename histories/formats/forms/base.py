@@ -98,7 +98,8 @@ class Objects:
         call = self.call(key, given, asked)
         yield from self.answer(call, given, told, answered)
         is_delete = isinstance(call, Write) and asked.f in DELETES
-        if is_delete or (isinstance(call, Read | Dequeue | GenerateId) and given != told):
+        only_asks = asked.f in READS or isinstance(call, Read | Dequeue | GenerateId)
+        if is_delete or (only_asks and not self.is_repeated(given, told)):
             yield from unused_argument(given, asked)
 
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
@@ -117,6 +118,10 @@ class Objects:
         if told is False and given is not False:
             return Exchange(call, Failed("answered false")), REFUSED
         return Exchange(call, Ok()), *unused_answer(given, told, entry)
+
+    def is_repeated(self, given: Data, told: Data) -> bool:
+        """Return whether the answer of a read says again what its invocation says."""
+        return given == told
 
     def split(self, entry: HistoryEntry) -> tuple[str, Data]:
         """Return the key of an entry, and its value without the key."""

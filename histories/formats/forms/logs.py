@@ -9,10 +9,16 @@ from typing import ClassVar, Final, Self
 from hearsay.histories.call import Ok, Poll, Send, Txn, Value
 from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Exchange, LeftOut, Reading, Unreadable, Vocabulary
-from hearsay.histories.formats.forms.base import in_edn, in_words, is_integer, scalar, unanswered
+from hearsay.histories.formats.forms.base import (
+    in_edn,
+    in_words,
+    is_integer,
+    scalar,
+    unanswered,
+    unused_argument,
+)
 from hearsay.histories.formats.forms.transactions import STORE
 
-_UNSENT: Final = LeftOut("sends that their :ok does not repeat")
 _CONTROL: Final = frozenset({"assign", "subscribe", "crash", "debug-topic-partitions"})
 """Calls that neither send nor poll.  ``assign`` and ``subscribe`` change where a consumer reads."""
 
@@ -79,8 +85,7 @@ class Logs:
             offsets = (offset for _, offset in sends)
             yield Exchange(Txn(STORE, (*steps, *polls)), Ok((*offsets, *seen)))
             if asked.value is not None and asked is not answered:
-                meant = (_sent(step, ended=False) for step in _steps(asked) if step[0] == "send")
-                yield from (_UNSENT for send, _ in meant if send not in steps)
+                yield from _not_repeated(asked, entry, steps)
             return
         if steps or not polls:
             yield Exchange(Txn(STORE, steps), unanswered(answered))
@@ -128,6 +133,17 @@ def _sent(step: list[Data], *, ended: bool) -> tuple[Send, int | None]:
             return Send(in_words(step[1]), scalar(message)), offset
         case message:
             return Send(in_words(step[1]), scalar(message)), None
+
+
+def _not_repeated(
+    asked: HistoryEntry, answered: HistoryEntry, sent: Sequence[Send]
+) -> Iterator[LeftOut]:
+    """Name the parts of an invocation that its completion, which is what counts, does not have."""
+    for step in _steps(asked):
+        if step[0] == "send" and _sent(step, ended=False)[0] not in sent:
+            yield LeftOut("sends that their :ok does not repeat")
+        elif step[0] == "poll" and any(step[1:]) and step not in _steps(answered):
+            yield from unused_argument(step[1:], asked)
 
 
 def _ends(entry: HistoryEntry) -> Iterator[tuple[str, int]]:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, Self
+from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import LeftOut, Reading, Vocabulary
-from hearsay.histories.formats.forms.base import KeyNames, Objects, answered_with
+from hearsay.histories.formats.forms.base import KeyNames, Objects, answered_with, scalar
 from hearsay.histories.formats.forms.transactions import REGISTERS
+
+_ODD_SUBKEY: Final = LeftOut("values of subkeys that are not their names, taken as present")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,13 +89,16 @@ class Presence(Snapshots):
 class Subkeys(Snapshots):
     """The form in which ``:write k`` writes several subkeys of k in turn, and ``:read`` gets them.
 
-    A read returns ``[k [...]]``.  The list has the value of each subkey, in reverse order of
-    writing, and nil for an absent subkey.
+    A read returns ``[k [...]]``.  The list has the name of each subkey ("k_0"), in reverse order
+    of writing, and nil for an absent subkey.
     """
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent
         return replace(self, keys=KeyNames())
+
+    def is_repeated(self, given: Data, told: Data) -> bool:
+        return given == told or (isinstance(told, list) and told[:1] == [given])
 
     def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
         match call, told:
@@ -102,7 +107,10 @@ class Subkeys(Snapshots):
             case _, [key, list() as seen]:
                 name = self.keys.of(key)
                 reads = tuple(Read(f"{name}.{at}") for at in reversed(range(len(seen))))
-                return answered_with(Txn("", reads), *(None if v is None else 1 for v in seen))
+                there = (None if value is None else 1 for value in seen)
+                usual = {None, *(f"{name}_{at}" for at in range(len(seen)))}
+                odd = (_ODD_SUBKEY for value in seen if scalar(value) not in usual)
+                return *answered_with(Txn("", reads), *there), *odd
             case _:
                 return (LeftOut("reads whose answer is not [key [subkeys]]"),)
 

@@ -33,6 +33,7 @@ from hearsay.histories.formats.forms.base import (
     repeats,
     scalar,
     unanswered,
+    unused_argument,
 )
 
 STORE: Final = ""
@@ -95,7 +96,8 @@ class Transactions:
             else:
                 yield Exchange(txn, Indeterminate("the answer does not say what was read"))
             return
-        meant = None if given is None else self._txn(store, self._steps(given, asked), asked)
+        meant_steps = [] if given is None else self._steps(given, asked)
+        meant = None if given is None else self._txn(store, meant_steps, asked)
         steps = self._steps(told, answered)
         txn = self._txn(store if other is None else other, steps, answered)
         if (
@@ -106,6 +108,9 @@ class Transactions:
             raise Unreadable("the completion and the invocation have different steps", answered)
         seen = (self._seen(step, answered) for step in steps if step[0] in _READS)
         yield Exchange(txn, Ok(tuple(seen)))
+        for step, ended in zip(meant_steps, steps, strict=False):
+            if step[0] in _READS and step[2:] not in ([], [None], [[]], ended[2:]):
+                yield from unused_argument(step[2], asked)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
         micro = tuple(self._step(store, step, entry) for step in steps)
@@ -222,6 +227,8 @@ def _usual(asked: _Steps | None, answered: _Steps | None, keys: KeyNames) -> Exc
         if type(step) is _Append and step == told:
             micro.append(Append(keys.of(step.key), step.element))
         elif type(step) is _Read and type(told) is _Read and step.key == told.key:
+            if step.seen and step != told:
+                return None
             micro.append(Read(keys.of(step.key)))
             seen.append(told.seen or ())
         else:

@@ -15,9 +15,11 @@ from hearsay.histories.formats.forms.base import (
     in_words,
     integer,
     is_integer,
+    repeats,
     scalar,
     unanswered,
     unused_answer,
+    unused_argument,
     unused_fields,
 )
 
@@ -71,6 +73,8 @@ class Versions(Objects):
         yield from unused_fields(given, *_FIELDS)
         if answered is None or answered.type != "ok":
             return
+        if isinstance(call, Read) and not isinstance(given, dict) and not repeats(told, given):
+            yield from unused_argument(given, asked)
         if isinstance(told, dict):
             yield from unused_fields(told if told != given else None, *_FIELDS)
         elif isinstance(call, Put) and told is not False:

@@ -1,0 +1,277 @@
+"""Everything in another tool's file is used, or named, or refused."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import combine
+from hearsay.harness.judging.judge import judge
+from hearsay.harness.judging.question import CheckOptions, question_of
+from hearsay.harness.run.verdict_file import word
+from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.forms.banks import Banks
+from hearsay.histories.formats.forms.base import in_edn
+from hearsay.histories.formats.forms.containers import Lists, Queues, Sets
+from hearsay.histories.formats.forms.counters import Counters, Identifiers, Locks
+from hearsay.histories.formats.forms.echoes import Echoes
+from hearsay.histories.formats.forms.logs import Logs
+from hearsay.histories.formats.forms.orders import Presence, Subkeys
+from hearsay.histories.formats.forms.registers import Registers, Texts
+from hearsay.histories.formats.forms.transactions import LISTS, REGISTERS
+from hearsay.histories.formats.forms.versions import Versions
+from hearsay.histories.formats.read import read_history
+
+Call = tuple[str, Any, Any]
+"""A function, the value of its invocation, and that of its completion."""
+
+TRANSFER = {"from": 0, "to": 1, "amount": 2}
+JEPSENS: list[tuple[Form, list[Call]]] = [
+    (Registers(), [("write", 1, 1), ("cas", [1, 2], [1, 2]), ("read", None, 2)]),
+    (Registers(), [("swap", 1, 2), ("delete", None, None), ("read", None, None)]),
+    (Registers(), [("write", ["k", 1], ["k", 1]), ("read", ["k", None], ["k", 1])]),
+    (Texts(), [("append", "a", "a"), ("get", None, "a")]),
+    (Sets(), [("add", 1, 1), ("remove", 1, 1), ("contains", 1, False), ("read", None, [1])]),
+    (Lists(), [("append", 1, 1), ("read", None, [1])]),
+    (Queues(), [("enqueue", 1, 1), ("dequeue", None, 1), ("drain", None, [2])]),
+    (Counters(), [("add", 2, 2), ("inc", None, 3), ("read", None, 3), ("read", None, {"x": 1})]),
+    (Locks(), [("acquire", None, {"fence": 3}), ("release", None, None)]),
+    (Identifiers(), [("generate", None, 1)]),
+    (Banks(), [("transfer", TRANSFER, TRANSFER), ("read", None, {"0": 1, "1": 2})]),
+    (Echoes(), [("echo", "a", {"echo": "a", "type": "echo_ok"})]),
+    (Presence(), [("write", 1, 1), ("read", None, [1])]),
+    (Subkeys(), [("write", 1, 1), ("read", 1, [1, ["1_0"]])]),
+    (Versions(), [("put", {"value": "a", "version": 0}, None), ("get", None, ["a", 1])]),
+    (LISTS, [("txn", [["append", 1, 2], ["r", 1, None]], [["append", 1, 2], ["r", 1, [2]]])]),
+    (REGISTERS, [("txn", [0, [["w", 1, 2]]], [0, [["w", 1, 2]]])]),
+    (Logs(), [("send", [["send", "k", 1]], [["send", "k", [0, 1]]])]),
+    (Logs(), [("poll", [["poll"]], [["poll", {"k": [[0, 1]]}]])]),
+]
+PORCUPINES: list[tuple[Form, list[Call]]] = [
+    (Registers(), [("put", {"Value": 1}, {}), ("get", {}, {"Value": 1, "Found": True})]),
+    (Registers(), [("cas", {"Old": 1, "New": 2}, {"Ok": True}), ("delete", {}, {})]),
+    (Texts(), [("append", {"Value": "a"}, {"Value": ""}), ("get", {"Value": ""}, {"Value": "a"})]),
+    (Sets(), [("add", {"Value": 1}, {}), ("remove", {"Value": 1}, {"Found": True})]),
+    (Queues(), [("enqueue", {"Value": 1}, {}), ("dequeue", {}, {"Value": 1, "Ok": True})]),
+    (Versions(), [("put", {"Value": "a", "Version": 0}, {"Err": "OK"})]),
+]
+
+
+def jepsens(calls: Sequence[Call]) -> list[dict[str, Any]]:
+    return [
+        {"process": 0, "type": kind, "f": f, "value": value, "index": 0, "node": "n1"}
+        for f, given, told in calls
+        for kind, value in (("invoke", given), ("ok", told))
+    ]
+
+
+def porcupines(calls: Sequence[tuple[Any, Any, Any]]) -> list[dict[str, Any]]:
+    return [
+        {"Call": 2 * at, "Return": 2 * at + 1, "Input": {"Op": f, **given}, "Output": told}
+        for at, (f, given, told) in enumerate(calls)
+    ]
+
+
+def surprises(value: Any) -> Iterator[Any]:
+    """Yield copies of ``value``, each with an unknown field or an unexpected value somewhere."""
+    yield from ("surprise", 7.5, {"surprise": 7})
+    if isinstance(value, dict):
+        yield {**value, "surprise": 7}
+        for name in value.keys() - {"type"}:
+            yield from ({**value, name: other} for other in surprises(value[name]))
+    if isinstance(value, list):
+        yield [*value, "surprise"]
+        for at, item in enumerate(value):
+            yield from ([*value[:at], other, *value[at + 1 :]] for other in surprises(item))
+
+
+WRITERS: dict[str, Callable[[Any], str]] = {
+    "history.json": json.dumps,
+    "history.edn": lambda record: in_edn(record).replace('"process"', ":process"),
+    "history.txt": lambda it: f"0\t:{it['type']}\t:{it['f']}\t{in_edn(it['value'])}",
+}
+
+
+def understood(path: Path, form: Form, records: list[dict[str, Any]]) -> object:
+    """Return all that the checkers and the user get from a file."""
+    path.write_text("".join(f"{WRITERS[path.name](record)}\n" for record in records))
+    try:
+        reading = read_history(path, form)
+    except MalformedHistory as error:
+        return error
+    return [(op.call, op.outcome) for op in reading.history.ops], reading.left_out
+
+
+@pytest.mark.parametrize(
+    ("name", "form", "records"),
+    [
+        *((name, form, jepsens(calls)) for form, calls in JEPSENS for name in WRITERS),
+        *(("history.json", form, porcupines(calls)) for form, calls in PORCUPINES),
+    ],
+)
+def test_no_surprise_goes_unnoticed(
+    name: str, form: Form, records: list[dict[str, Any]], tmp_path: Path
+) -> None:
+    usual = understood(tmp_path / name, form, records)
+    assert isinstance(usual, tuple)
+    assert usual[1] == (), "an ordinary file makes no noise"
+    unnoticed = []
+    for at, record in enumerate(records):
+        fields = record.keys() & {"value", "Input", "Output"}
+        changes = [{field: other} for field in fields for other in surprises(record[field])]
+        has_fields = name != "history.txt"
+        for change in [{"surprise": 7}] * has_fields + changes:
+            changed = [*records[:at], {**record, **change}, *records[at + 1 :]]
+            if understood(tmp_path / name, form, changed) == usual:
+                unnoticed.append(changed[at])
+    assert not unnoticed, "\n".join(map(str, unnoticed))
+
+
+def verdict_of(path: Path, asked: str, **rename: str) -> str:
+    """Judge a file by "MODEL", or by "--workload NAME [INITIAL [OPTION]]"."""
+    name, *rest = asked.split()
+    options = CheckOptions(model=name)
+    if name == "--workload":
+        initial = rest[1] if rest[1:] else None
+        options = CheckOptions(workload=rest[0], initial=initial, options=tuple(rest[2:]))
+    elif rest:
+        options = CheckOptions(model=name, condition=rest[0])
+    question = question_of(options)
+    try:
+        history = question.begun(read_history(path, question.form, rename=rename).history)
+    except MalformedHistory:
+        return "refused"
+    return word(combine(judge(each, history, Budget()) for each in question.checkers))
+
+
+OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
+
+
+@pytest.mark.parametrize(
+    ("asked", "calls", "valid", "invalid"),
+    [
+        ("register", "write nil -> 5; read nil -> _", "5", "6"),
+        ("register", "write 4 -> 5; read nil -> _", "5", "4"),
+        ("register", "write nil -> 5; write nil ?; read nil -> 6; read nil -> _", "6", "7"),
+        ("register", "write [0 [nil 3]] -> [0 [1 3]]; read [0 nil] -> [0 _]", "[1 3]", "[2 3]"),
+        ("register", "write 1 -> 1; swap 2 -> _; read nil -> 2", "1", "2"),
+        ("register", "write 1 -> 1; write 2 -> false; read nil -> _", "1", "2"),
+        ("register", "write #{1 2} -> #{2 1}; read nil -> _", "#{2 1}", "#{2}"),
+        ("register", 'write [1 5] -> nil; write ["1" 6] -> nil; read [1 nil] -> [1 _]', "5", "6"),
+        ("register", "write [7 1] -> nil; read 7 -> 1; delete 7 -> 7; read 7 -> _", "nil", "1"),
+        ("register", "write 1 -> 1; read nil -> 1; delete nil -> _", "true", "false"),
+        ("cas-register", "write 1 -> 1; cas [_ 3] -> false; read nil -> 1", "2", "1"),
+        ("cas-register sequential", "write 1 -> 1; cas [_ 3] -> false; read nil -> 1", "2", "1"),
+        ("cas-register", "write [:a 1] -> nil; cas [:a _ 3] -> [:a false]", "2", "1"),
+        ("cas-register", "write 1 -> 1; write 2 ?; cas [1 3] -> false; read nil -> _", "2", "1"),
+        ("kv", 'put "a" -> nil; get nil -> "a"; delete nil -> nil; get nil -> _', '""', '"a"'),
+        ("queue", "offer 1 -> false; offer 2 -> true; poll nil -> _", "2", "1"),
+        ("queue", "push 1 -> 1; push 2 -> 2; push 3 -> 3; drain nil ?; poll nil -> _", "3", "4"),
+        ("mutex", "acquire nil -> true; acquire nil -> _", "false", "true"),
+        ("set", "add 1 -> 1; add 2 -> false; remove 3 -> 3; read nil -> _", "#{1}", "#{1 2}"),
+        ("set", "add 1 -> 1; contains 1 -> true; remove 1 -> 1; contains 1 -> _", "false", "true"),
+        ("counter", "add 1.0 -> 1; read nil -> 1; read nil -> _", "1.0", "1.5"),
+        ("list-append", "append 1 -> 1; read nil -> [1]; read nil -> _", "[1]", "nil"),
+        ("--workload set-full", "add 1 -> 1; read nil -> #{1}; read nil -> _", "#{1}", "nil"),
+        ("--workload bank", f"read nil -> [5 5]; {OWED}; read nil -> _", "[[0 1] [1 9]]", "[1 5]"),
+        ("--workload bank", "read nil -> {0 5, 1 5}; read nil -> _", "[5 5]", "nil"),
+        ("--workload bank 2 funds=borrowed", f"{OWED}; read nil -> _", "[-2 6]", "[-4 4]"),
+        (
+            "--workload total-queue",
+            "enqueue 1 -> 1; enqueue 2 -> 2; enqueue 3 -> 3; drain nil _; drain nil -> [3]",
+            "?",
+            "-> []",
+        ),
+        (
+            "--workload append",
+            "txn [0 [[:append 1 7]]] -> nil; txn [0 [[:r 1 nil]]] -> [0 [[:r 1 [7]]]];"
+            " txn [1 [[:r 1 nil]]] -> [1 [[:r 1 _]]]",
+            "nil",
+            "[7]",
+        ),
+        (
+            "--workload wr",
+            'txn [[:w 1 nil] [:w "1" 6]] -> [[:w 1 5] [:w "1" 6]]; txn [[:r 1 nil]] -> [[:r 1 _]]',
+            "5",
+            "6",
+        ),
+    ],
+)  # fmt: skip
+def test_a_value_decides(asked: str, calls: str, valid: str, invalid: str, tmp_path: Path) -> None:
+    """One process makes ``calls``, with ``valid`` or ``invalid`` at the "_"; "?" is a time-out."""
+    path = tmp_path / "history.edn"
+    for expected, value in (("valid", valid), ("invalid", invalid)):
+        path.write_text(in_jepsens_words(calls.replace("_", value)))
+        assert verdict_of(path, asked) == expected
+
+
+def in_jepsens_words(calls: str) -> str:
+    lines = []
+    for call in calls.split("; "):
+        asked, _, told = call.removesuffix(" ?").partition(" -> ")
+        f, given = asked.split(" ", 1)
+        for kind, value in (("invoke", given), ("ok", told) if told else ("info", given)):
+            lines.append(f"{{:process 0, :type :{kind}, :f :{f}, :value {value}}}")
+    return "\n".join(lines)
+
+
+@pytest.mark.parametrize(
+    ("asked", "calls"),
+    [
+        ("register", "write 1 -> 1; write 2 -> 1"),
+        ("register", "write [:a 1] -> [:b 1]"),
+        ("cas-register", "cas [1 2] -> 7"),
+        ("list-append", "read nil -> #{1 2}"),
+        ("--workload append", "txn [0 [[:append 1 7]]] -> [1 [[:append 1 7]]]"),
+    ],
+)
+def test_an_answer_with_two_meanings_is_refused(asked: str, calls: str, tmp_path: Path) -> None:
+    (path := tmp_path / "history.edn").write_text(in_jepsens_words(calls))
+    assert verdict_of(path, asked) == "refused"
+
+
+PUT = ("put", {"Value": "a"}, {})
+GET = ("get", {}, {"Value": "a"})
+ADD = ("add", {"Value": 1}, {"Ok": True})
+
+
+@pytest.mark.parametrize(
+    ("asked", "before", "call", "valid", "invalid"),
+    [
+        ("cas-register", [PUT], ("cas", {"Old": "b", "New": "c"}), {"Ok": False}, {"Ok": True}),
+        ("cas-register", [PUT], ("cas", {"Old": "a", "New": "c"}), True, {"Swapped": False}),
+        ("cas-register", [PUT], ("cas", {"Old": "a", "New": "c"}), True, {"Err": "ErrMismatch"}),
+        ("register", [PUT, GET], ("get", {}), {"Value": "a"}, {"Value": "", "Ok": False}),
+        ("register", [PUT, GET], ("get", {}), {"Err": "timeout"}, {"Err": "key not found"}),
+        ("register", [PUT, GET], ("delete", {}), {"Found": True}, {"Found": False}),
+        ("register", [PUT, GET, ("delete", {}, {})], ("delete", {}), False, {"Found": True}),
+        ("register", [PUT], ("put", {"Value": "b"}), {"Previous": "a"}, {"Previous": None}),
+        ("register", [PUT], ("put", {"Value": "b"}), {"Value": "a"}, {"Value": "c"}),
+        ("kv", [PUT], (3, {"Value": "b"}), {"Value": "a"}, {"Value": "ab"}),
+        ("kv", [PUT, GET], ("append", {"Value": "b"}), {"Value": "ab"}, {"Value": "c"}),
+        ("queue", [("push", {"Value": 1}, {})], ("pop", {}), 1, {"Value": 0, "Ok": False}),
+        ("set", [ADD, ("contains", {"Value": 1}, True)], ("add", {"Value": 2}), True, False),
+    ],
+)  # fmt: skip
+def test_an_output_of_porcupine_decides(  # noqa: PLR0917  One for each column.
+    asked: str, before: list[Call], call: tuple[Any, Any], valid: Any, invalid: Any, tmp_path: Path
+) -> None:
+    path = tmp_path / "operations.json"
+    for expected, output in (("valid", valid), ("invalid", invalid)):
+        path.write_text(json.dumps(porcupines([*before, (*call, output)])))
+        assert verdict_of(path, asked) == expected
+
+
+@pytest.mark.parametrize("rename", [{"0": "put", "1": "get"}, {"get": "put", "put": "get"}])
+def test_op_codes_are_renamed_before_they_are_read(rename: dict[str, str], tmp_path: Path) -> None:
+    path = tmp_path / "operations.json"
+    for expected, seen in (("valid", "a"), ("invalid", "b")):
+        calls = [(0, {"Value": "a"}, {"Value": ""}), (1, {"Value": ""}, {"Value": seen})]
+        path.write_text(json.dumps(porcupines(calls)))
+        assert verdict_of(path, "kv", **rename) == expected
