@@ -74,11 +74,13 @@ def quick(session: nox.Session) -> None:
 
 @nox.session
 def deep(session: nox.Session) -> None:
-    """Run the tests that take long, and property tests with more examples."""
+    """Run the tests that take long, and property tests with more examples and on other paths."""
     _install(session, *TEST_PACKAGES)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
     session.run(*PYTEST, *DRAWING, "--histories", "150", *session.posargs, env=profile)
+    for side in ("low", "high"):
+        session.run(*PYTEST, *DRAWING, "--thresholds", side, "tests/checker", "tests/histories")
 
 
 @nox.session

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Hashable, Iterable
+from dataclasses import dataclass, replace
 from typing import Protocol, TypeGuard, TypeVar, runtime_checkable
 
 from hearsay.checker.verdict import Observations, Verdict
@@ -137,11 +137,20 @@ class Budget:
         states_max: The most configurations that a search may keep.
         bytes_max: The most memory that the configurations may take, in bytes.
         deadline: A callback that returns true once the time is up; checkers read no clocks.
+        explaining: A callback that learns of a violation as soon as it is certain. It returns the
+            deadline for the search for smaller evidence; without it, ``deadline`` still applies.
     """
 
     states_max: int = 2_000_000
     bytes_max: int = 2 * 2**30
     deadline: Deadline = never
+    explaining: Callable[[], Deadline] | None = None
+
+    def for_evidence(self) -> Budget:
+        """Return the budget for explaining a violation, and announce that it is certain."""
+        if self.explaining is None:
+            return self
+        return replace(self, deadline=self.explaining(), explaining=None)
 
 
 def answers_in(history: History) -> Observations:

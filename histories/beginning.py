@@ -42,7 +42,7 @@ from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op
 from hearsay.histories.values import identity
 
-_VERSIONS_MAX: Final = 100_000
+VERSIONS_MAX: Final = 100_000
 """The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
 
 
@@ -135,12 +135,12 @@ def _single(key: str, value: Value) -> Scalar:
 def _versioned(key: str, value: Value) -> tuple[Scalar, int]:
     """Return a key's initial value as (value, version); the version is 1 if none is given."""
     match value:
-        case (held, int() as version) if 0 < version <= _VERSIONS_MAX:
+        case (held, int() as version) if 0 < version <= VERSIONS_MAX:
             return held, version
         case tuple():
             raise ValueError(
                 f"{describe_key(key)} needs [value, version] with a version from 1 to "
-                f"{_VERSIONS_MAX:,}, not {describe_value(value)}"
+                f"{VERSIONS_MAX:,}, not {describe_value(value)}"
             )
         case _:
             return value, 1
@@ -173,7 +173,7 @@ def first_seen(history: History, *, untouched: bool = False) -> dict[str, Value]
         ((op.completed, 1, op) for op in history.ops if isinstance(op.outcome, Ok)),
     )
     for _, ended, op in sorted(moments, key=lambda moment: moment[:2]):
-        for call, answer in _parts(op):
+        for call, answer in steps_of(op):
             if ended:
                 seen.answered(op.index, call, answer)
             else:
@@ -197,7 +197,7 @@ def tells_only_beginning(history: History) -> bool:
     return bool(answered)
 
 
-def _parts(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
+def steps_of(op: Op) -> Iterator[tuple[Call | Micro, Value]]:
     """Yield (step, answer or ``None``) for each step of a transaction, or for a plain call.
 
     Reads of keys that the same transaction has overwritten are left out.

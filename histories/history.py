@@ -61,7 +61,7 @@ class Intervals:
 
 @dataclass(frozen=True, slots=True)
 class InitialState:
-    """What the objects held before a history began; it precedes every operation in every order.
+    """The objects' state before a history began; it precedes every operation in every order.
 
     Attributes:
         contents: The value of each key that did not begin empty, such as {"x": 0} or {"x": (1, 2)}.

@@ -11,6 +11,7 @@ tests, and this file adds it to tests that use the fixture ``histories`` or ``de
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import settings
@@ -18,6 +19,7 @@ from hypothesis import settings
 from hearsay.harness.garbage_collection import collect_seldom
 from hearsay.harness.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
+from tests.thresholds import SIDES, force_thresholds
 
 EXAMPLES = 15
 """The number of examples that the default profile tries."""
@@ -42,6 +44,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="store what tests make in the files they compare it with; then read 'git diff'",
     )
     parser.addoption(
+        "--thresholds",
+        choices=SIDES,
+        help="force every size at which readers and checkers change their method low, or high",
+    )
+    parser.addoption(
         "--histories",
         type=int,
         default=60,
@@ -64,6 +71,20 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def pytest_collection_finish() -> None:
     """Make garbage collection rare, so that it does not keep scanning all modules and tests."""
     collect_seldom()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _thresholds(request: pytest.FixtureRequest) -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        if side := request.config.getoption("--thresholds"):
+            force_thresholds(side, patch)
+        yield
+
+
+@pytest.fixture(params=SIDES)
+def both_ways(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run a test twice: with all size thresholds forced low, and forced high."""
+    force_thresholds(request.param, monkeypatch)
 
 
 @pytest.fixture

@@ -31,7 +31,7 @@ from hearsay.checker.linearizability.search.search import Stuck
 from hearsay.checker.models.catalogue import known_as
 from hearsay.checker.models.nondeterministic import Specification, as_model
 from hearsay.checker.models.opaque import model_for
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
@@ -54,11 +54,15 @@ class _Part:
         return self._columns
 
 
+Violation: TypeAlias = Callable[[Budget], Anomaly]
+"""A violation that is certain; calling it searches for small evidence within a budget."""
+
+
 @dataclass(frozen=True, slots=True)
 class KeyVerdict:
     """One key's problem (None if it is linearizable), and the name of the algorithm used."""
 
-    problem: Anomaly | Inconclusive | None
+    problem: Violation | Inconclusive | None
     engine: str
 
 
@@ -88,7 +92,8 @@ def check(
 ) -> Verdict:
     """Check that every key of a history behaves as the sequential specification ``model``.
 
-    All keys get a small budget first, so that one hard key does not starve the others.
+    All keys get a small budget first, so that one hard key does not starve the others. The search
+    for small evidence begins only after that (see ``Budget.explaining``).
 
     Args:
         history: Operations on any number of keys.
@@ -120,7 +125,7 @@ def _check(history: History, known: Model[State], budget: Budget, each: Each) ->
     if len(history.ops) <= SMALL_OPS_MAX:
         easy = replace(budget, states_max=min(EASY_STATES_MAX, budget.states_max))
         judged = {key: _judge_guarded(parts, known, easy, SMALL_OPS_MAX, key) for key in parts}
-    judged |= _judge_near_linear(history, parts, _undecided(parts, judged), known, budget)
+    judged |= _judge_near_linear(history, parts, _undecided(parts, judged), known)
     hard = _undecided(parts, judged)
     # Prefer the compiled search, as the near-linear algorithms have already imported numba.  They
     # have not if the model is a user's own.  And only the Python search can keep to a tiny budget.
@@ -134,7 +139,7 @@ def _check(history: History, known: Model[State], budget: Budget, each: Each) ->
             judge = partial(_judge_guarded, parts, known, more, small_ops_max)
             judged |= dict(zip(hard, each(judge, hard), strict=True))
             hard = _undecided(hard, judged)
-    return _summary(history, [judged[key] for key in parts])
+    return _summary(history, [judged[key] for key in parts], budget)
 
 
 def witness(
@@ -190,7 +195,7 @@ def _undecided(parts: Iterable[str], judged: Mapping[str, KeyVerdict]) -> list[s
     return [key for key in parts if key not in judged or _is_hard(judged[key].problem)]
 
 
-def _is_hard(problem: Anomaly | Inconclusive | None) -> bool:
+def _is_hard(problem: Violation | Inconclusive | None) -> bool:
     return isinstance(problem, Inconclusive) and problem.cause is Cause.MEMORY_LIMIT
 
 
@@ -199,7 +204,6 @@ def _judge_near_linear(
     parts: Mapping[str, _Part],
     wanted: Collection[str],
     model: Model[State],
-    budget: Budget,
 ) -> dict[str, KeyVerdict]:
     """Run the near-linear algorithm on the ``wanted`` keys; return the verdicts it can reach."""
     identified = known_as(model)
@@ -224,8 +228,8 @@ def _judge_near_linear(
         elif isinstance(answer, Clash):
             within, core = ([among[row] for row in rows] for rows in (answer.evidence, answer.core))
             part = parts[key].history
-            anomaly = explain(key, part, None, model, budget, within=within, core=core)
-            judged[key] = KeyVerdict(anomaly, NEAR_LINEAR)
+            violation = partial(explain, key, part, None, model, within=within, core=core)
+            judged[key] = KeyVerdict(violation, NEAR_LINEAR)
     return judged
 
 
@@ -255,8 +259,7 @@ def _judge(
         case Linearizable():
             return KeyVerdict(None, engine)
         case Stuck():
-            anomaly = explain(key, part.history, found, model, budget)
-            return KeyVerdict(anomaly, engine)
+            return KeyVerdict(partial(explain, key, part.history, found, model), engine)
         case Undecided(cause=cause, at=at, configurations=configurations):
             op = next(op for op in ops if op.index == at)
             what = (
@@ -268,9 +271,9 @@ def _judge(
             assert_never(found)
 
 
-def _summary(history: History, judged: Sequence[KeyVerdict]) -> Verdict:
+def _summary(history: History, judged: Sequence[KeyVerdict], budget: Budget) -> Verdict:
     undecided = [each.problem for each in judged if isinstance(each.problem, Inconclusive)]
-    anomalies = [each.problem for each in judged if isinstance(each.problem, Anomaly)]
+    anomalies = _explained([each.problem for each in judged if callable(each.problem)], budget)
     if undecided and not anomalies:
         first, *others = undecided
         more = f"; {len(undecided)} keys are undecided" if others else ""
@@ -279,6 +282,15 @@ def _summary(history: History, judged: Sequence[KeyVerdict]) -> Verdict:
     judged_ops = f"{counted(len(judged), 'key')}, {counted(answered, 'answered op')}"
     note = f"{judged_ops} ({_engines(judged)})" if judged and not anomalies else ""
     return concluded(anomalies, answers_in(history), note)
+
+
+def _explained(violations: Sequence[Violation], budget: Budget) -> list[Anomaly]:
+    """Return an anomaly for each violation; those that no verdict shows only count."""
+    if not violations:
+        return []
+    budget = budget.for_evidence()
+    shown = [violation(budget) for violation in violations[:SHOWN_MAX]]
+    return shown + shown[-1:] * (len(violations) - len(shown))
 
 
 def _engines(judged: Sequence[KeyVerdict]) -> str:

@@ -54,17 +54,17 @@ def find(
     traced: bool = False,
     looks_ahead: bool = True,
     columns: Callable[[], Columns] | None = None,
-    small_ops_max: int = SMALL_OPS_MAX,
+    small_ops_max: int | None = None,
 ) -> tuple[Answer[Stuck], str]:
     """Search with the engine that is likely to finish first; return its answer and its name.
 
     The arguments are those of ``search``, plus two. ``columns`` is a callback that returns ``ops``
     as ``Columns``, so that the caller can cache them. The search in Python goes first if there are
-    at most ``small_ops_max`` operations.
+    at most ``small_ops_max`` operations, by default ``SMALL_OPS_MAX``.
     """
     if looks_ahead:
         model = with_look_ahead(model, ops)
-    if len(ops) <= small_ops_max:
+    if len(ops) <= (SMALL_OPS_MAX if small_ops_max is None else small_ops_max):
         small = replace(budget, states_max=min(budget.states_max, EASY_STATES_MAX))
         found = search(ops, model, small, traced=traced, looks_ahead=looks_ahead)
         if not isinstance(found, Undecided) or found.cause is not Cause.MEMORY_LIMIT:

@@ -98,15 +98,15 @@ def known_as(model: Model[Any]) -> tuple[str, Scalar] | None:
     """Return (name, parameter) of a built-in model, or ``None`` for any other model.
 
     The parameter is the initial value, the number of permits, or ``None`` if the model has none.
+    A subclass is another model. The name is that of the class, whatever the object calls itself.
     """
-    if isinstance(model, CasRegister):
-        return model.name, model.initial[1]
-    if isinstance(model, Counter):
-        return model.name, model.initial
-    if isinstance(model, Text):
-        return model.name, model.initial
-    if isinstance(model, Semaphore):
-        return model.name, model.permits
-    if isinstance(model, Possibilities):
-        return (model.name, None) if model.is_of(UnorderedQueue) else None
-    return (model.name, None) if type(model) in _WITHOUT_BEGINNING else None
+    if type(model) is CasRegister:
+        return CasRegister.name, model.initial[1]
+    if type(model) is Counter or type(model) is Text:
+        return type(model).name, model.initial
+    if type(model) is Semaphore:
+        return Semaphore.name, model.permits
+    if type(model) is Possibilities:
+        return (UnorderedQueue.name, None) if model.is_of(UnorderedQueue) else None
+    kind: Any = type(model)
+    return (kind.name, None) if kind in _WITHOUT_BEGINNING else None

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, Protocol, cast
 
 from hearsay.checker.base import ElementModel, Inconsistent, Model, State
+from hearsay.checker.models.shortcuts import without_unproved_claims
 from hearsay.histories.call import Call, Ok
 
 
@@ -37,11 +38,11 @@ class Specification(Protocol[State]):
 def as_model(model: Model[State] | Specification[State]) -> Model[Any]:
     """Return a complete ``Model`` for a user's model, which may have only ``initial`` and ``step``.
 
-    If it also has ``name``, ``describe`` and ``observes_only``, it is returned unchanged. Otherwise
-    it is wrapped in ``Possibilities``.
+    If it also has ``name``, ``describe`` and ``observes_only``, it loses only the claims that do
+    not hold for it (see ``shortcuts``). Otherwise it is wrapped in ``Possibilities``.
     """
     if all(hasattr(model, name) for name in ("name", "describe", "observes_only")):
-        return cast("Model[Any]", model)
+        return cast("Model[Any]", without_unproved_claims(model))
     return Possibilities(model)
 
 
@@ -54,8 +55,8 @@ class Possibilities(Generic[State]):
     """
 
     def __init__(self, specification: Specification[State]) -> None:
-        self._specification = specification
         self.name: str = getattr(specification, "name", type(specification).__name__)
+        self._specification = specification = without_unproved_claims(specification)
         self.initial: frozenset[State] = frozenset((specification.initial,))
         if isinstance(specification, ElementModel):
             self.offers = specification.offers

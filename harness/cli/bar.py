@@ -7,6 +7,7 @@ from pathlib import Path
 from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
 from hearsay.harness.cli.terminal import Terminal
+from hearsay.harness.cli.waiting import EXPLAINING
 
 
 class ProgressBar:
@@ -29,4 +30,8 @@ class ProgressBar:
     def judging(self, operations: int) -> None:
         """Replace the progress bar by a pulsing one, since the time for judging is unknown."""
         self.progress.update(self._task, visible=False)
-        self.progress.add_task(f"judging {operations:,} operations", total=None)
+        self._task = self.progress.add_task(f"judging {operations:,} operations", total=None)
+
+    def explaining(self) -> None:
+        """Say the verdict while the bar goes on pulsing."""
+        self.progress.update(self._task, description=EXPLAINING)

@@ -12,6 +12,8 @@ from typing import Final, Protocol
 PATIENCE_S: Final = 1.0
 """Seconds before the progress bar appears; shorter work needs none."""
 
+EXPLAINING: Final = "Invalid; searching for the smallest evidence"
+
 
 class Waiting(Protocol):
     """A listener that is told the progress of reading and judging a history file."""
@@ -22,12 +24,19 @@ class Waiting(Protocol):
     def judging(self, operations: int) -> None:
         """Note that the whole file was read and that its operations are being judged."""
 
+    def explaining(self) -> None:
+        """Note that the history is invalid, and that small evidence is being searched for."""
+
 
 @contextmanager
 def waiting(path: Path) -> Iterator[Waiting]:
     """Show a progress bar while the context lasts, if standard error is a terminal."""
     if not sys.stderr.isatty():
-        yield _Silence()
+        lines = _Lines()
+        try:
+            yield lines
+        finally:
+            lines.timer.cancel()
         return
     from hearsay.harness.cli.bar import ProgressBar
 
@@ -43,9 +52,18 @@ def waiting(path: Path) -> Iterator[Waiting]:
             bar.progress.stop()
 
 
-class _Silence:
+class _Lines:
+    """The listener for a file or pipe. It only says the verdict, if the evidence takes long."""
+
+    def __init__(self) -> None:
+        self.timer = Timer(PATIENCE_S, print, (EXPLAINING,), {"file": sys.stderr, "flush": True})
+
     def read(self, size: int) -> None:
         pass
 
     def judging(self, operations: int) -> None:
         pass
+
+    def explaining(self) -> None:
+        if self.timer.ident is None:
+            self.timer.start()

@@ -38,7 +38,7 @@ CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition)
 CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
 """The consistency conditions that can be checked for every model, not only for registers."""
 UNKNOWN: Final = "unknown"
-"""The value of ``--initial`` that assumes each object began with the value first read from it."""
+"""The value of ``--initial`` that allows the objects to begin in any state."""
 
 Contents: TypeAlias = Mapping[str, Value] | Value
 """The initial values of objects: a map from key to value, or one value that all keys share."""
@@ -99,8 +99,7 @@ class Question:
         is_run: True if the history is a run's journal, and is judged by that run's own workload and
             options.
         initial: The initial contents of objects; ``None`` if they began empty.
-        is_initial_seen: True if ``initial`` is ignored, and each object is assumed to start with
-            the value first read from it.
+        is_initial_unknown: True if ``initial`` is ignored, and the objects may begin in any state.
     """
 
     name: str
@@ -109,15 +108,24 @@ class Question:
     is_default: bool = False
     is_run: bool = False
     initial: Contents = None
-    is_initial_seen: bool = False
+    is_initial_unknown: bool = False
+
+    def from_beginning(self, checker: Checker) -> Checker:
+        """Return ``checker``, made to try all initial states if the true one is unknown."""
+        if not self.is_initial_unknown:
+            return checker
+        from hearsay.checker.unknown_beginning import FromAnyBeginning  # noqa: PLC0415  Slow.
+
+        vocabulary = self.form.vocabulary
+        return FromAnyBeginning(checker, vocabulary.functions | vocabulary.steps)
 
     def begun(self, history: History) -> History:
-        """Return ``history`` with its initial state.
+        """Return ``history`` with its initial state, or with a likely one if that is unknown.
 
         Raises:
             BadInput: An initial value does not suit its object.
         """
-        contents = first_seen(history) if self.is_initial_seen else self.initial
+        contents = first_seen(history) if self.is_initial_unknown else self.initial
         if contents is None or contents == {}:
             return history
         vocabulary = self.form.vocabulary
@@ -160,7 +168,7 @@ def _begun_with(asked: CheckOptions, question: Question) -> Question:
     if asked.initial is None or question.name == f"--model {SEMAPHORE}":
         return question
     if asked.initial == UNKNOWN:
-        return replace(question, initial=None, is_initial_seen=True)
+        return replace(question, initial=None, is_initial_unknown=True)
     initial = _initial(asked.initial)
     if initial is None:
         # The user says that objects began empty, so a read of nil means "absent", not "unknown".

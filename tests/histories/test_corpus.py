@@ -32,6 +32,7 @@ def history_in(path: Path) -> History:
     return read_history(path, FORMS[path.parent.name]).history
 
 
+@pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize("path", FILES, ids=named)
 def test_the_verdict_is_the_expected_one(path: Path) -> None:
     model = MODELS[path.parent.name](INITIAL.get(path.parent.name))

@@ -113,6 +113,7 @@ PURE_STANDARD_LIBRARY = frozenset(
             "enum",
             "fractions",
             "functools",
+            "graphlib",
             "hashlib",
             "heapq",
             "html",

@@ -23,7 +23,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.checker.base import ElementModel, Model, State, ValueModel, has_values
-from hearsay.checker.models.locks import OwnedMutex
+from hearsay.checker.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.call import Acquire, Append, Failed, Ok, Read, Release, Write
 from hearsay.histories.op import FOREVER, Nanos, Op, answer_of
@@ -48,7 +48,7 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
         return _by_element(ops, model)
     if isinstance(model, Text):
         return _by_piece(ops, model.initial)
-    if all(isinstance(op.call, Acquire | Release) for op in ops):
+    if isinstance(model, ReentrantMutex | FencedMutex | Semaphore):
         return _by_tenure(ops)
     return _all_mutators(ops, model)
 

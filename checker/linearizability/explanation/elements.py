@@ -10,8 +10,15 @@ from typing import Final
 
 from hearsay.checker.base import ElementModel
 from hearsay.checker.linearizability.explanation.phrases import Acts, Told, told_of_failed
-from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Value
-from hearsay.histories.notation import Clock, describe_call, describe_outcome, describe_value
+from hearsay.checker.models.store import describe_identity
+from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
+from hearsay.histories.notation import (
+    Clock,
+    clock_for,
+    describe_call,
+    describe_outcome,
+    describe_value,
+)
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.quantities import how_often
 from hearsay.histories.values import identity, same
@@ -56,9 +63,9 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
     """
     match core:
         case (
-            Op(call=Read(), outcome=Ok(values=(tuple() as seen,))) as read,
+            Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))) as read,
             Op(call=Add(element=element) | Append(element=element)) as add,
-        ) if add.completed < read.invoked and all(not same(element, each) for each in seen):
+        ) if add.completed < read.invoked and all(not same(element, each) for each in seen or ()):
             whole = "set" if isinstance(add.call, Add) else "list"
             lacking = f"process {read.process} read a {whole} without {describe_value(element)}"
             return Told(
@@ -69,6 +76,65 @@ def tell_of_missing(core: Sequence[Op], clock: Clock) -> Told | None:
             )
         case _:
             return None
+
+
+def tell_of_lost(ops: Sequence[Op]) -> tuple[Told, tuple[Op, ...]] | None:
+    """Find the first read of a list or set that lacks an element that was certainly there.
+
+    Return the explanation, and the ops that prove it: the addition, an earlier read that showed the
+    element if the addition had not ended, and the read.  Cost: O(n log n + size of the answers).
+    """
+    if any(isinstance(op.call, Remove) for op in ops):
+        return None
+    additions = {
+        identity(op.call.element): op
+        for op in reversed(ops)
+        if isinstance(op.call, Add | Append) and not isinstance(op.outcome, Failed)
+    }
+    ended = sorted((op for op in ops if isinstance(op.outcome, Ok)), key=lambda op: -op.completed)
+    witnesses: dict[Hashable, Op] = {}
+    for read in ops:
+        if not isinstance(read.call, Read) or not isinstance(read.outcome, Ok):
+            continue
+        while ended[-1].completed < read.invoked:
+            witness = ended.pop()
+            for name in _shown_by(witness):
+                if name in additions:
+                    witnesses.setdefault(name, witness)
+        shown = set(_shown_by(read))
+        for name, witness in witnesses.items():
+            if name in shown:
+                continue
+            for add in (witness, additions[name]):
+                if isinstance(add.outcome, Ok) and (
+                    told := tell_of_missing((read, add), clock_for((add, read)))
+                ):
+                    return told, (add, read)
+            if isinstance(witness.call, Read):
+                proof = additions[name], witness, read
+                return _tell_of_vanished(_name(name), witness, read, clock_for(proof)), proof
+    return None
+
+
+def _shown_by(op: Op) -> list[Hashable]:
+    """Return the elements that a list or set must hold once the answered ``op`` has ended."""
+    match op.call, op.outcome:
+        case Add(element=element) | Append(element=element), _:
+            return [identity(element)]
+        case Read(), Ok(values=(tuple() as seen,)):
+            return list(map(identity, seen))
+        case _:
+            return []
+
+
+def _tell_of_vanished(element: str, earlier: Op, read: Op, clock: Clock) -> Told:
+    lacking = f"process {read.process}'s read lacks {element}"
+    return Told(
+        f"{lacking} at {clock(read.completed)}, although process {earlier.process} had read that "
+        f"element at {clock(earlier.completed)}, before the later read began",
+        "Missing element",
+        f"{lacking}, which had been read before",
+    )
 
 
 def tell_of_repeated(ops: Sequence[Op], read: Op) -> tuple[Told, list[Op]] | None:
@@ -154,7 +220,7 @@ def _is_seen(op: Op, token: Hashable) -> bool:
         return False
     name = token[0]
     # An answer of None means that nothing was there, so it shows no element.
-    return bool(answers) and name not in {"removed", "out"} and _element(token) is not None
+    return bool(answers) and name not in {"removed", "out"} and _element(token) != identity(None)
 
 
 def _taken(token: Hashable) -> Hashable:
@@ -168,14 +234,13 @@ def _name(token: Hashable) -> str:
     ``token`` comes from ``ElementModel.relies_on``. Both ``(int, 3)`` and ``("in", (int, 3))`` give
     "3".
     """
-    return describe_value(_element(token))
+    return describe_identity(_element(token))
 
 
-def _element(token: Hashable) -> Value:
+def _element(token: Hashable) -> Hashable:
     assert isinstance(token, tuple), "relies_on must identify an element by a tuple"
-    pair = token if isinstance(token[0], type) else token[-1]
-    value: Value = pair[1]
-    return value
+    element: Hashable = token if isinstance(token[0], type) else token[-1]
+    return element
 
 
 def _did(op: Op) -> str:

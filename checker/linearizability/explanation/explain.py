@@ -15,6 +15,7 @@ from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, find
 from hearsay.checker.linearizability.explanation.counts import COUNTED, tell_of_counts
 from hearsay.checker.linearizability.explanation.elements import (
     tell_of_elements,
+    tell_of_lost,
     tell_of_missing,
     tell_of_repeated,
 )
@@ -31,6 +32,7 @@ from hearsay.checker.linearizability.explanation.texts import tell_of_texts
 from hearsay.checker.linearizability.explanation.values import tell_of_sources, tell_of_values
 from hearsay.checker.linearizability.search.search import DeadEnd, Stuck
 from hearsay.checker.models.catalogue import known_as
+from hearsay.checker.models.lists import AppendList
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel
@@ -98,6 +100,9 @@ def explain(
     if told := tell_of_missing(core, clock_for(core)):
         return _anomaly(key, told, core, core[0])
     part = replace(part, ops=tuple(part.ops))  # Build the ops once: they are read often.
+    if isinstance(model, AppendList | SetModel) and (lost := tell_of_lost(part.ops)):
+        told, few = lost
+        return _anomaly(key, told, few, few[-1])
     is_text = isinstance(model, Text)
     if is_text and core and (stale := tell_of_texts(part.ops, core, core[0], clock_for(core))):
         return _anomaly(key, *stale, core[0])
@@ -118,7 +123,8 @@ def explain(
         return replace(known, details=details, order=_order_of(prefix))
     if known is not None and is_counted:
         return known  # Another proof would take hundreds of operations.
-    if prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
+    is_list = isinstance(model, AppendList)
+    if is_list and prefix is not None and (repeated := tell_of_repeated(part.ops, prefix.op)):
         told, added = repeated
         return _anomaly(key, told, (*added, prefix.op), prefix.op, order=_order_of(prefix))
     suspects = part.ops if within is None or prefix is not None else within
@@ -131,7 +137,7 @@ def explain(
         # A search that looks ahead gets stuck early, perhaps at an answer that is not wrong.
         last = _last_answer(evidence)
         culprit = stuck if stuck is not None and stuck.op.index == last.op.index else last
-        if repeated := tell_of_repeated(part.ops, culprit.op):
+        if is_list and (repeated := tell_of_repeated(part.ops, culprit.op)):
             told, added = repeated
             return _anomaly(key, told, (*added, culprit.op), culprit.op)
     story = _Story(part.ops, evidence, culprit, clock_for([*evidence, culprit.op]))

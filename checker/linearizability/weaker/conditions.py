@@ -15,6 +15,7 @@ from hearsay.checker.linearizability.weaker.reads import (
     regular,
     safe,
 )
+from hearsay.checker.models.nondeterministic import as_model
 from hearsay.checker.models.opaque import model_for
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.histories.history import History
@@ -64,22 +65,23 @@ class WeakerChecker:
         return self.condition.value
 
     def check(self, history: History, budget: Budget) -> Verdict:
+        model = as_model(self.model)
         if self.condition is Condition.SEQUENTIAL:
             # Imported late: the import is slow, and few histories need it.
             from hearsay.checker.linearizability.weaker.sequential import (  # noqa: PLC0415
                 check_sequential,
             )
 
-            return check_sequential(history, model_for(history, self.model), budget)
-        if not has_values(self.model):
-            raise NoSuchCondition(self.condition, self.model.name)
+            return check_sequential(history, model_for(history, model), budget)
+        if not has_values(model):
+            raise NoSuchCondition(self.condition, model.name)
         match self.condition:
             case Condition.REGULAR:
-                return judge_reads(history, self.model, regular, "not regular")
+                return judge_reads(history, model, regular, "not regular")
             case Condition.SAFE:
-                return judge_reads(history, self.model, safe, "not safe")
+                return judge_reads(history, model, safe, "not safe")
             case Condition.MONOTONIC_READS:
-                return monotonic_reads(history, self.model)
+                return monotonic_reads(history, model)
             case Condition.BOUNDED_STALENESS if not self.timed:
                 return Inconclusive(
                     Cause.INCOMPLETE_EVIDENCE,
@@ -87,6 +89,6 @@ class WeakerChecker:
                 )
             case Condition.BOUNDED_STALENESS:
                 judge = fresher_than(Nanos(self.staleness_max_ns))
-                return judge_reads(history, self.model, judge, "too stale")
+                return judge_reads(history, model, judge, "too stale")
             case _:
                 assert_never(self.condition)

@@ -3,25 +3,30 @@
 A history is sequentially consistent if one order of all its operations explains all answers and
 keeps the order of every process.  Unlike with linearizability, keys cannot be judged one by one.
 Deciding it is NP-complete even when it is known which write every read saw (Gibbons & Korach 1997),
-so this is a search with a budget, for histories of some hundreds of operations.
+so this is a search with a budget, for histories of some hundreds of operations. But a linearizable
+history is sequentially consistent, and that is far easier to see.
 """
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
 from typing import Any, Final, Generic
 
 from hearsay.checker.base import Budget, Inconsistent, Model, State, answers_in, has_values
 from hearsay.checker.initial_state import first_states
+from hearsay.checker.linearizability.check import witness
 from hearsay.checker.linearizability.explanation.minimal import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Failed, Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation import clock_for, describe_op
-from hearsay.histories.op import Op, answer_of
+from hearsay.histories.op import Op, ProcessId, answer_of
 
 _LOOKS_AT_CLOCK_EVERY = 256
+_STATES_AT_FIRST: Final = 20_000
 _STATES_MAX: Final = 5_000
 _WORK_MAX: Final = 200_000
 """The most ops and configurations to examine while shrinking evidence; they take a few seconds."""
@@ -34,18 +39,56 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     operation is the last of its process, so it may come anywhere after the others of that process.
     """
     initial = first_states(history, model)
-    search = _Search(history.ops, model, initial, budget)
-    answer = search.run()
-    if answer is None:
-        explored = len(search.seen)
-        return Inconclusive(search.cause, f"undecided: gave up after {explored:,} configurations")
-    if answer:
-        counted = f"{len(history.ops):,} ops of {len(search.programs):,} processes"
-        return concluded((), answers_in(history), counted)
+    counted = f"{len(history.ops):,} ops of {len({op.session for op in history.ops}):,} processes"
+    cause, explored = Cause.TIME_LIMIT, 0
+    # Either question may be the hard one, so both get a small budget before either gets all.
+    for states_max in dict.fromkeys((min(_STATES_AT_FIRST, budget.states_max), budget.states_max)):
+        limited = replace(budget, states_max=states_max)
+        if _is_implied(history, model, limited):
+            return concluded((), answers_in(history), f"{counted}, which are even linearizable")
+        search = _Search(history.ops, model, initial, limited)
+        answer = search.run()
+        if answer:
+            return concluded((), answers_in(history), counted)
+        if answer is not None:
+            return _refuted(history, model, initial, budget.for_evidence())
+        cause, explored = search.cause, len(search.seen)
+    return Inconclusive(cause, f"undecided: gave up after {explored:,} configurations")
+
+
+def _refuted(
+    history: History, model: Model[State], initial: Mapping[str, State], budget: Budget
+) -> Verdict:
     evidence = _minimal(history.ops, model, initial, budget)
     again = _Search(evidence.ops, model, initial, budget)
     again.run()
     return concluded((_anomaly(again, evidence),), answers_in(history))
+
+
+def _is_implied(history: History, model: Model[State], budget: Budget) -> bool:
+    """Return whether each key has a linearization, and these fit into one order of all operations.
+
+    They always fit (Herlihy & Wing 1990, theorem 1), unless operations touch in time: then each key
+    may break the tie in its own way.
+    """
+    orders = witness(history, model, budget=budget)
+    if orders is None:
+        return False
+    merged = TopologicalSorter[int]()
+    for order in orders.values():
+        for earlier, later in pairwise(order):
+            merged.add(later, earlier)
+    latest: dict[ProcessId, int] = {}
+    for op in history.ops:
+        if op.session in latest:
+            merged.add(op.index, latest[op.session])
+        if isinstance(op.outcome, Ok):
+            latest[op.session] = op.index
+    try:
+        merged.prepare()
+    except CycleError:
+        return False
+    return True
 
 
 @dataclass(frozen=True, slots=True)

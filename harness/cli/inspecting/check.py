@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from textwrap import shorten
 from types import MappingProxyType
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Deadline
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.models.catalogue import FORMS
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -24,7 +25,7 @@ from hearsay.checker.verdict import (
 )
 from hearsay.harness.cli.inspecting.target import history_file
 from hearsay.harness.cli.terminal import Terminal, print_error, print_json, screen_width
-from hearsay.harness.cli.waiting import waiting
+from hearsay.harness.cli.waiting import Waiting, waiting
 from hearsay.harness.cli.words import (
     COLOURS,
     SCREEN_ROWS,
@@ -48,6 +49,9 @@ from hearsay.histories.formats.forms.any import AnyForm
 from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call, describe_key, describe_value
+
+EVIDENCE_SECONDS: Final = 10.0
+"""The time for making the evidence of a violation smaller, once the verdict is certain."""
 
 OPTIONS_FOR_RUNS: Final = ("--seconds", "--json", "--store", "--report")
 """The options of ``check`` that are allowed when the target is a stored run, not a file.
@@ -148,7 +152,8 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
         _require_fitting(path, reading.history, question)
         history = question.begun(reading.history)
         wait.judging(len(history.ops))
-        verdicts = _verdicts(path, reading, history, question, budget)
+        told = replace(budget, explaining=partial(_explaining, wait))
+        verdicts = _verdicts(path, reading, history, question, told)
         if options.draw is not None:
             draw_cycles(question, history, budget, options.draw)
     last = []
@@ -167,6 +172,11 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
         remarks = _remarks(verdicts, reading, is_beginning_told=is_beginning_told)
         _say(verdicts, history, [*remarks, *last], options.explain)
     return of_verdict(combine(verdicts.values()))
+
+
+def _explaining(wait: Waiting) -> Deadline:
+    wait.explaining()
+    return deadline_after(EVIDENCE_SECONDS)
 
 
 def _write_report(
@@ -225,7 +235,9 @@ def _verdicts(
         replace(each, timed=reading.timed) if isinstance(each, WeakerChecker) else each
         for each in question.checkers
     ]
-    verdicts = {each.name: judge(each, history, budget) for each in checkers}
+    verdicts = {
+        each.name: judge(question.from_beginning(each), history, budget) for each in checkers
+    }
     if question.is_run:
         checks = checks_of_journal(reading.events, reading.history, {})
         verdicts |= {name: check() for name, check in checks.items()}
@@ -244,7 +256,7 @@ def _only_initial(history: History, question: Question) -> str:
     """
     if not history.observations():
         return "no operation saw anything, except for the contents that --initial gives"
-    if question.is_initial_seen and tells_only_beginning(history):
+    if question.is_initial_unknown and tells_only_beginning(history):
         return (
             "--initial unknown accepts each key's first read, and there is no later read to check"
         )

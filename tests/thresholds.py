@@ -1,0 +1,64 @@
+"""Force the sizes at which readers and checkers change their method; no verdict depends on them.
+
+Forced low, small inputs take the paths of large ones: compiled code, arrays, many pieces. Forced
+high, large inputs take the paths of small ones. Limits on work are not listed: they may make a
+verdict inconclusive, which is their purpose.
+"""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from typing import Final
+
+import pytest
+
+SIDES: Final = ("low", "high")
+_NEVER: Final = 2**40
+
+THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
+    "checker.by_workload.counter._BITS_MAX": (0, 2**26),
+    "checker.linearizability.engines.SMALL_OPS_MAX": (0, _NEVER),
+    "checker.linearizability.engines.TINY_OPS_MAX": (0, _NEVER),
+    "checker.linearizability.engines.EASY_STATES_MAX": (1, 20_000),
+    "checker.linearizability.engines.SMALL_STATES_MAX": (1, _NEVER),
+    "checker.linearizability.explanation.minimal._EASY_STATES_MAX": (1, 5_000),
+    "checker.linearizability.explanation.minimal._WINDOW_AT_FIRST": (1, _NEVER),
+    "checker.linearizability.search.compiled.depth_first._ROWS_AT_FIRST": (4, 2**14),
+    "checker.linearizability.search.compiled.encode._CODES_MAX": (0, 2**31),
+    "checker.linearizability.search.compiled.engine.GUESSES_PER_OP": (0, 1_000),
+    "checker.linearizability.search.compiled.engine._EVENTS_BETWEEN": (2, 1_024),
+    "checker.linearizability.search.compiled.engine._FIRST_WIDTH": (1, 1_024),
+    "checker.linearizability.search.compiled.engine._ROWS_AT_FIRST": (16, 2**14),
+    "checker.linearizability.search.compiled.layout._EARLY_MAX": (0, 12),
+    "checker.linearizability.search.compiled.steps.STEPS_AT_FIRST": (16, 2**14),
+    "checker.linearizability.weaker.sequential._STATES_AT_FIRST": (1, _NEVER),
+    "checker.transactions.check._EVERYTHING_MAX": (0, _NEVER),
+    "checker.transactions.engine.COMPILED_FROM": (0, _NEVER),
+    "checker.transactions.polygraph.knowledge.BLOCK_BYTES": (1, _NEVER),
+    "checker.transactions.polygraph.refuter.TXNS_MAX": (0, _NEVER),
+    "checker.transactions.polygraph.solve._EXECUTED_FROM": (0, _NEVER),
+    "checker.transactions.polygraph.visibility.CHAINED_FROM": (0, _NEVER),
+    "histories.formats.documents.LONG": (0, _NEVER),
+    "histories.formats.logs._BATCH": (1, _NEVER),
+    "histories.formats.read._SCANNED_FROM": (0, _NEVER),
+    "histories.formats.source.PIECE": (64, 2**24),
+    "histories.formats.syntax.edn._REMEMBERED_MAX": (0, _NEVER),
+    "histories.formats.syntax.journal_columns._BLOCK": (2**10, 2**24),
+    "histories.lazy_ops._AT_ONCE": (1, 2**16),
+}
+"""The low and the high value of each threshold."""
+
+
+def force_thresholds(side: str, patch: pytest.MonkeyPatch) -> None:
+    """Set every threshold to its value on ``side``, also in the modules that have imported it."""
+    homes = {path: import_module(f"hearsay.{path.rpartition('.')[0]}") for path in THRESHOLDS}
+    ours = [module for name, module in sys.modules.items() if name.startswith("hearsay.")]
+    for path, values in THRESHOLDS.items():
+        name = path.rpartition(".")[2]
+        usual = getattr(homes[path], name)
+        for module in [homes[path]] if name.startswith("_") else ours:
+            if vars(module).get(name) is usual:
+                patch.setattr(module, name, values[SIDES.index(side)])
+    if side == "high":  # Once compiled kernels are loaded, they serve for all sizes.
+        homes["checker.transactions.engine.COMPILED_FROM"]._compiled.cache_clear()
