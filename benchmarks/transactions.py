@@ -150,6 +150,7 @@ def _seen_concurrently(  # noqa: PLR0917  One parameter for each column.
     point = np.arange(txns) * 1000 + CONCURRENCY * 400
     # A process makes every CONCURRENCY-th transaction; this spread keeps those from overlapping.
     spread = CONCURRENCY * 400
+    keys = int(key.max()) + 1
     columns = TxnColumns(
         index=np.arange(txns),
         invoked=point - chance.integers(1, spread, txns),
@@ -163,8 +164,10 @@ def _seen_concurrently(  # noqa: PLR0917  One parameter for each column.
         argument=argument,
         seen_offset=seen_offset,
         seen=seen,
+        initial=(None,) * keys,
+        reset=np.full(keys, -1, dtype=np.int32),
         version_key=version_key,
-        keys=tuple(map(str, range(int(key.max()) + 1))),
+        keys=tuple(map(str, range(keys))),
         values=tuple(range(len(version_key))),
     )
     return _frozen(_by_invocation(columns))

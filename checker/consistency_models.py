@@ -36,12 +36,12 @@ IMPLIES: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         ),
         "strong-session-read-atomic": ("read-atomic", "strong-session-read-committed"),
         "serializable": (
-            "repeatable-read",
             "snapshot-isolation",
             "update-serializable",
             "view-serializable",
         ),
-        "view-serializable": ("read-committed",),
+        # If a serial order explains every read, then writes in that order make no cycle.
+        "view-serializable": ("repeatable-read",),
         "snapshot-isolation": (
             "forward-consistent-view",
             "parallel-snapshot-isolation",
@@ -123,7 +123,6 @@ _EVERY: Final = (
     "monotonic-writes",
     "read-your-writes",
 )
-_SERIAL: Final = ("repeatable-read", "view-serializable")
 
 RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
     {
@@ -140,7 +139,7 @@ RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "G1c": ("read-committed",),
         "G1c-process": ("strong-session-read-committed",),
         "G1c-realtime": ("strong-read-committed",),
-        "internal": ("read-atomic",),
+        "internal": ("read-atomic", "repeatable-read"),
         "future-read": ("read-committed",),
         "observed-transaction-vanishes": ("monotonic-atomic-view",),
         "fractured-read": ("read-atomic",),
@@ -161,15 +160,15 @@ RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "G2-item": ("repeatable-read",),
         "G2-item-process": ("strong-session-serializable",),
         "G2-item-realtime": ("strict-serializable",),
-        "no-atomic-order": ("read-atomic", *_SERIAL),
-        "no-causal-order": ("causal-cerone", *_SERIAL),
+        "no-atomic-order": ("read-atomic", "repeatable-read"),
+        "no-causal-order": ("causal-cerone", "repeatable-read"),
         "missed-past-process": ("causal",),
         "no-atomic-order-process": ("strong-session-read-atomic",),
         "no-causal-order-process": ("strong-session-causal-cerone",),
-        "no-snapshot-order": ("snapshot-isolation", *_SERIAL),
+        "no-snapshot-order": ("snapshot-isolation", "repeatable-read"),
         "no-snapshot-order-process": ("strong-session-snapshot-isolation",),
         "no-snapshot-order-realtime": ("strong-snapshot-isolation",),
-        "no-serial-order": _SERIAL,
+        "no-serial-order": ("repeatable-read",),
         "no-serial-order-process": ("strong-session-serializable",),
         "no-serial-order-realtime": ("strict-serializable",),
         "monotonic-reads-violation": ("monotonic-reads",),

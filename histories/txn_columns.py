@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, fields
-from typing import Final, assert_never
+from typing import Final, assert_never, cast
 
 import msgspec
 import numpy as np
@@ -39,7 +39,6 @@ INFO: Final = 2
 NO_VERSION: Final = -1
 
 _encode: Final = msgspec.json.Encoder().encode
-_NIL: Final = identity(None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,12 +62,16 @@ class TxnColumns:
         argument: Shape (m,), the version that a write makes, ``NO_VERSION`` for a read.
         seen_offset: Shape (m + 1,); micro-operation i saw the versions
             ``seen[seen_offset[i]:seen_offset[i + 1]]``: a list, one value, or nothing. The slice is
-            empty if the answer is unknown. It is also empty for a read of nil, unless some
-            transaction wrote nil to that register.
+            empty if the answer is unknown. It leaves out the initial state: the elements that a
+            list began with, or a register's initial value, unless that value is also in ``reset``.
+            A list that lacks its initial elements counts as one version, which nobody wrote.
         seen: The versions that all reads saw, concatenated; see ``seen_offset``.
         version_key: The index of each version's key.
         keys: The names of the keys, in the order of first use.
         values: The value or element of each version.
+        initial: What each key held before all transactions; None if it was empty.
+        reset: Shape (K,), the version that sets a register back to its initial value, or
+            ``NO_VERSION`` if no transaction wrote that value.
     """
 
     index: Int64s
@@ -86,6 +89,8 @@ class TxnColumns:
     version_key: Int32s
     keys: tuple[str, ...]
     values: tuple[Value, ...]
+    initial: tuple[Value, ...]
+    reset: Int32s
 
     def __post_init__(self) -> None:
         # Numba would compile every kernel a second time for arrays that can be written.
@@ -94,12 +99,15 @@ class TxnColumns:
                 column.flags.writeable = False
 
 
-def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
+def to_txn_columns(
+    ops: Iterable[Op], *, lists: bool, initial: Mapping[str, Value] | None = None
+) -> TxnColumns:
     """Convert transactions to arrays.  A single read, write or append counts as a transaction.
 
     Args:
         ops: Ascending by index.
         lists: True if reads return lists of elements rather than single values.
+        initial: The value of each key that did not begin empty, as in ``InitialState.contents``.
 
     Raises:
         MalformedHistory: An operation is not a transaction, a step writes to a list or appends to a
@@ -107,7 +115,7 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
 
     Cost: O(size of the history).
     """
-    table = _Table(lists)
+    table = _Table(lists, initial or {})
     table.take(ops)
     argument = _small(table.argument)
     seen_offset, seen = table.seen()
@@ -127,14 +135,18 @@ def to_txn_columns(ops: Iterable[Op], *, lists: bool) -> TxnColumns:
         version_key=_small(table.version_key),
         keys=tuple(table.keys),
         values=tuple(table.values),
+        initial=tuple(table.initial),
+        reset=table.reset(),
     )
 
 
 class _Table:
     """A builder of ``TxnColumns``: the growing arrays, and the answers to the reads so far."""
 
-    def __init__(self, lists: bool) -> None:
+    def __init__(self, lists: bool, contents: Mapping[str, Value]) -> None:
         self._lists = lists
+        self._contents = contents
+        self.initial: list[Value] = []
         self.keys: dict[str, int] = {}
         self.index, self.invoked, self.completed = (array("q") for _ in range(3))
         self.process, self.session = array("q"), array("q")
@@ -146,7 +158,7 @@ class _Table:
         self._read_at, self._read = array("q"), array("i")
         """The reads of registers: each one's index among all steps, and the version it saw.
 
-        A read of nil saw ``NO_VERSION``.
+        A read of the initial value saw ``NO_VERSION``, if no transaction had written it so far.
         """
         self._seen: list[list[tuple[Value, ...]]] = []
         self._seen_at: list[array[int]] = []
@@ -180,7 +192,7 @@ class _Table:
             name = prefix + step.key if prefix else step.key
             key = keys.get(name)
             if key is None:
-                key = self._new_key(name)
+                key = self._new_key(name, self._contents.get(step.key))
             if type(step) is Read:
                 argument.append(NO_VERSION)
                 if answers is not None and self._lists:
@@ -188,9 +200,9 @@ class _Table:
                     self._seen_at[key].append(len(key_column))
                 elif answers is not None:
                     value = next(answers)
-                    version = self._versions[key].get(value) if type(value) is int else NO_VERSION
-                    if version is None or (version == NO_VERSION and value is not None):
-                        version = self._version(key, value)
+                    version = self._versions[key].get(value) if type(value) is int else None
+                    if version is None:
+                        version = self._version_read(key, value)
                     self._read.append(version)
                     self._read_at.append(len(key_column))
             elif self._lists and isinstance(step, Append):
@@ -210,12 +222,16 @@ class _Table:
         """Return the arrays ``seen_offset`` and ``seen`` of ``TxnColumns``: what each read saw."""
         return self._seen_lists() if self._lists else self._seen_values()
 
+    def reset(self) -> Int32s:
+        """Return the array ``reset`` of ``TxnColumns``."""
+        if self._lists:
+            return np.full(len(self.keys), NO_VERSION, dtype=np.int32)
+        pairs = zip(self._versions, map(_name, self.initial), strict=True)
+        return np.array([versions.get(name, NO_VERSION) for versions, name in pairs], np.int32)
+
     def _seen_values(self) -> tuple[Int64s, Int32s]:
-        nil = [versions.get(_NIL, NO_VERSION) for versions in self._versions]
         read, at = _small(self._read), _longs(self._read_at)
-        read = np.where(
-            read == NO_VERSION, np.array(nil, dtype=np.int32)[_small(self.key)[at]], read
-        )
+        read = np.where(read == NO_VERSION, self.reset()[_small(self.key)[at]], read)
         seen_offset = np.zeros(len(self.key) + 1, dtype=np.int64)
         seen_offset[at + 1] = read != NO_VERSION
         return np.cumsum(seen_offset), read[read != NO_VERSION]
@@ -224,7 +240,9 @@ class _Table:
         micro, count, begin = array("q"), array("q"), array("q")
         # Most answers are a prefix of the longest one, and share its place in ``shown``.
         shown = array("i")
-        for key, answers in enumerate(self._seen):
+        for key, whole in enumerate(self._seen):
+            initial = self.initial[key]
+            answers = _beyond(initial, whole) if isinstance(initial, tuple) else whole
             micro.extend(self._seen_at[key])
             count.extend(map(len, answers))
             longest = max(answers, key=len, default=())
@@ -242,15 +260,21 @@ class _Table:
         seen_offset = np.concatenate([[0], np.cumsum(counts)])
         return seen_offset, _small(shown)[_spans(begins, counts)]
 
-    def _new_key(self, name: str) -> int:
+    def _new_key(self, name: str, initial: Value) -> int:
+        is_element = self._lists and initial is not None and not isinstance(initial, tuple)
+        self.initial.append(cast("Value", (initial,)) if is_element else initial)
         self._versions.append({})
         self._seen.append([])
         self._seen_at.append(array("q"))
         return self.keys.setdefault(name, len(self.keys))
 
+    def _version_read(self, key: int, value: Value) -> int:
+        initial = self.initial[key]
+        is_initial = value is initial or _name(value) == _name(initial)
+        return NO_VERSION if is_initial else self._version(key, value)
+
     def _version(self, key: int, value: Value) -> int:
-        # A plain int can stand for itself, as no other value's identity is an int.
-        name: Hashable = value if type(value) is int else identity(value)
+        name = value if type(value) is int else _name(value)
         versions = self._versions[key]
         version = versions.get(name)
         if version is None:
@@ -258,6 +282,20 @@ class _Table:
             self.values.append(value)
             self.version_key.append(key)
         return version
+
+
+def _name(value: Value) -> Hashable:
+    # A plain int can stand for itself, as no other value's identity is an int.
+    return value if type(value) is int else identity(value)
+
+
+def _beyond(initial: tuple[Value, ...], lists: list[tuple[Value, ...]]) -> list[tuple[Value, ...]]:
+    """Cut the initial elements off each list; a list without them becomes a single element."""
+    size, spelled = len(initial), _spelled(initial)
+    return [
+        each[size:] if _spelled(each[:size]) == spelled else (cast("Value", each),)
+        for each in lists
+    ]
 
 
 def _shown(answer: Value, op: Op) -> tuple[Value, ...]:

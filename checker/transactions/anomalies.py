@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 from types import MappingProxyType
 from typing import Final
 
@@ -155,6 +156,11 @@ def levels_broken(weakest: Sequence[str]) -> str:
     return listed([*weakest, "all stronger levels"])
 
 
+def title_of(anomaly: str) -> str:
+    """Say in a phrase what happens in a cycle of this kind."""
+    return _TITLES[anomaly.removesuffix("-realtime").removesuffix("-process")]
+
+
 def of_cycle(cycle: Cycle, words: Words) -> Finding:
     """Describe a cycle as a finding."""
     return Finding(
@@ -184,7 +190,7 @@ def _sentence(cycle: Cycle, words: Words, name: Callable[[int], str]) -> str:
             return f"{what}, although it saw what {writer} wrote to {words.key(first.key)}"
         before = " before" if reader == writer else ", although that write preceded the read"
         return f"{what}{before}{' (in real time)' if cycle.name.endswith('-realtime') else ''}"
-    title = _TITLES[cycle.name.removesuffix("-realtime").removesuffix("-process")]
+    title = title_of(cycle.name)
     if cycle.name.endswith("-process"):
         title += ", given the order within each process"
     if cycle.name.endswith("-realtime"):
@@ -287,6 +293,7 @@ def without_cycles(inferred: Inferred, words: Words) -> Iterator[Finding]:
     yield from reads.of_bit(ABORTED, reads.aborted)
     yield from reads.of_bit(INTERMEDIATE, reads.intermediate)
     yield from reads.of_bit(INTERNAL, reads.internal)
+    yield from reads.own_writes_missed()
     yield from reads.of_bit(FUTURE, reads.future)
     yield from reads.of_bit(INCOMPATIBLE, reads.incompatible)
     yield from reads.of_bit(DISORDERED, reads.disordered)
@@ -344,13 +351,11 @@ class _Reads:
     def garbage(self, m: int) -> Finding:
         writer = self._inferred.writes.writer
         version = next(v for v in self._seen(m) if writer[v] < 0)
-        what = self._words.value(version)
-        return self._finding(
-            m,
-            "garbage-read",
-            (self._row(m),),
-            f"{self._read(m, version)}, but nobody ever wrote {what}",
-        )
+        why = f"nobody ever wrote {self._words.value(version)}"
+        if self._words.lacks_initial(m) or self._columns.values[version] is None:
+            why = f"it began as {self._words.initial(int(self._columns.key[m]))}, and {why}"
+        sentence = f"{self._read(m, version)}, but {why}"
+        return self._finding(m, "garbage-read", (self._row(m),), sentence)
 
     def aborted(self, m: int) -> Finding:
         writer, outcome = self._inferred.writes.writer, self._columns.outcome
@@ -387,6 +392,13 @@ class _Reads:
             (self._row(m),),
             f"{self._read(m)}, although it had {before} in the same transaction",
         )
+
+    def own_writes_missed(self) -> Iterator[Finding]:
+        """Yield findings for the first few reads that lack a write of their own transaction."""
+        suspects = np.flatnonzero(self._inferred.problem & INTERNAL)
+        missed = (m for m in suspects.tolist() if self._words.misses_own_write(m))
+        for m in islice(missed, EXAMPLES_MAX):
+            yield replace(self.internal(m), kind="read-your-writes-violation")
 
     def future(self, m: int) -> Finding:
         own = self._words.writes(self._row(m), int(self._columns.key[m]))

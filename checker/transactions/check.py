@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import blake2b
 from itertools import islice
 from typing import Final
@@ -37,12 +38,12 @@ from hearsay.checker.transactions.checker import (
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import on_cycles
 from hearsay.checker.transactions.cycles.telling import told
-from hearsay.checker.transactions.inference.base import Inferred, distinct
+from hearsay.checker.transactions.inference.base import Inferred, distinct, writing
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.kernels import GARBAGE
-from hearsay.checker.transactions.polygraph.decide import DEMANDS, Orders
+from hearsay.checker.transactions.polygraph.decide import ANOMALIES, DEMANDS, SAME_AS, Orders
 from hearsay.checker.transactions.polygraph.missing import no_order
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.repeated import Decisions, ambiguity_of
@@ -50,7 +51,6 @@ from hearsay.checker.transactions.sessions import broken_guarantees
 from hearsay.checker.transactions.words import Words
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Observations, Verdict, concluded
 from hearsay.histories.call import NOTHING
-from hearsay.histories.columns import UInt8s
 from hearsay.histories.history import History
 from hearsay.histories.quantities import counted
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
@@ -135,8 +135,14 @@ def check(
         MalformedHistory: An operation is not a transaction of that workload.
     """
     wanted = tuple(map(model_named, models))
-    columns = to_txn_columns(history.ops, lists=WORKLOADS[workload].lists)
+    columns = columns_of(history, workload)
     return verdict_of(judge(columns, workload, wanted, budget or Budget(), assumed), wanted)
+
+
+def columns_of(history: History, workload: str) -> TxnColumns:
+    """Return the transactions of a history as arrays, with its initial state."""
+    lists = WORKLOADS[workload].lists
+    return to_txn_columns(history.ops, lists=lists, initial=history.initial.contents)
 
 
 def judge(
@@ -215,24 +221,20 @@ def _judged(
     If ``explains`` is false, only decide which of ``models`` are ruled out, without explaining why.
     """
 
-    def infer(some: TxnColumns) -> Inferred:
-        inferred = infer_from_lists(some) if kind.lists else infer_from_registers(some, assumed)
-        if not kind.closed:
-            inferred.problem[:] &= ~np.uint8(GARBAGE)
-        return inferred
-
+    infer = partial(_inferred, kind=kind, assumed=assumed)
     inferred = infer(columns)
     graph = with_client_orders(inferred)
     words = Words(inferred, lists=kind.lists)
     cyclic = on_cycles(graph)
     simple = list(without_cycles(inferred, words))
     rows = [end for end in distinct(graph.src[cyclic]).tolist() if end < graph.txns]
-    if kind.lists:
-        simple += broken_guarantees(inferred, words, rows)
+    # For registers, the stronger models have better evidence of their own.
+    if kind.lists or not implied_by("pram").isdisjoint(models):
+        simple += broken_guarantees(inferred, words, rows, lists=kind.lists)
     cycles = find_cycles(
         graph,
         cyclic,
-        _writing(columns),
+        writing(columns),
         known=[finding.kind for finding in simple],
         wanted=models if explains else (),
         deadline=budget.deadline,
@@ -246,17 +248,17 @@ def _judged(
     without = broken if kind.lists else ruled_out_by(cycle.name for cycle in cycles.found)
     orders = Orders(inferred, graph, budget, lists=kind.lists, broken=without)
     answers = {model: orders.answer(model) for model in models if model not in broken}
-    if (
-        explains
-        and graph.txns <= _EVERYTHING_MAX
-        and (broken or Solution.NO_ORDER in answers.values())
-    ):
-        answers |= {model: orders.answer(model) for model in IMPLIES if model not in broken}
-    for model in _weakest_without_order(orders, models, broken):
+    without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
+    if explains and (without_order or not frozenset(broken).isdisjoint(models)):
+        budget = orders.budget = budget.for_evidence()
+    if explains and graph.txns <= _EVERYTHING_MAX and (broken or without_order):
+        others = (model for model in IMPLIES if model not in (*broken, *answers))
+        answers |= {model: orders.answer(model, tries_cases=False) for model in others}
+    for model in _weakest_without_order(orders, without_order):
         if explains:
             findings.append(no_order(model, inferred, words, infer, budget, lists=kind.lists))
         else:
-            findings.append(Finding(kind=DEMANDS[model].anomaly, txns=(), sentence=""))
+            findings.append(Finding(kind=ANOMALIES[model], txns=(), sentence=""))
     kinds = _kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
     unsure = [model for model, answer in answers.items() if answer is not Solution.ORDER]
@@ -269,8 +271,19 @@ def _judged(
         strongest=strongest_without((*ruled_out, *unsure)),
         undecided=cycles.undecided,
         answers=answers,
-        ambiguous=_ambiguity(inferred, words, lists=kind.lists),
+        ambiguous=_ambiguity(inferred, words),
     )
+
+
+def _inferred(columns: TxnColumns, kind: HistoryKind, assumed: KeyAssumptions | None) -> Inferred:
+    inferred = infer_from_lists(columns) if kind.lists else infer_from_registers(columns, assumed)
+    if not kind.closed:
+        # Any value may come from elsewhere, but a key that began with one cannot be empty.
+        suspects = np.flatnonzero(inferred.problem & GARBAGE)
+        seen = columns.seen[columns.seen_offset[suspects]].tolist()
+        is_value = np.array([columns.values[version] is not None for version in seen], np.bool_)
+        inferred.problem[suspects[is_value]] &= ~np.uint8(GARBAGE)
+    return inferred
 
 
 def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tuple[str, ...]:
@@ -286,25 +299,22 @@ def _kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tupl
     return tuple(kinds)
 
 
-def _weakest_without_order(
-    orders: Orders, models: Iterable[str], broken: Iterable[str]
-) -> Iterator[str]:
+def _weakest_without_order(orders: Orders, models: Iterable[str]) -> Iterator[str]:
     """Yield the weakest consistency models that fail because no order of transactions fits them.
 
-    For example, if serializability is among ``models`` and fails, but even read atomicity fails,
-    only read atomicity is yielded. ``broken`` has the models that are already known to fail. A
-    model is skipped if it implies one of those, or one that was yielded earlier.
+    All of ``models`` fail in this way. If serializability is among them, but even read atomicity
+    fails, only read atomicity is yielded. A model is skipped if an earlier result rules it out.
     """
-    found = set(broken)
+    found: set[str] = set()
     for model in models:
-        needed = implied_by(model)
-        if needed.isdisjoint(found) and orders.answer(model) is Solution.NO_ORDER:
+        if model not in found:
+            needed = implied_by(SAME_AS.get(model, model)) | implied_by(model)
             weakest = next(
                 each
-                for each in DEMANDS
-                if each in needed and orders.answer(each) is Solution.NO_ORDER
+                for each in ANOMALIES
+                if each in needed and orders.answer(each, tries_cases=False) is Solution.NO_ORDER
             )
-            found.add(weakest)
+            found.update(ruled_out_by([ANOMALIES[weakest]]))
             yield weakest
 
 
@@ -319,10 +329,10 @@ def verdict_of(judgement: Judgement, models: Sequence[str]) -> Verdict:
         return _not_falsified(judgement, models, summary)
     needed = frozenset().union(*map(implied_by, models))
     relevant = [f for f in judgement.findings if not needed.isdisjoint(RULES_OUT[f.kind])]
-    # One cycle may be several anomalies. It is shown once, as the first of them.
+    # One cycle or read may be several anomalies. It is shown once, as the first of them.
     alike: dict[object, list[Finding]] = {}
     for finding in relevant:
-        alike.setdefault(finding.steps or finding, []).append(finding)
+        alike.setdefault(finding.steps or (finding.txns, finding.sentence), []).append(finding)
     evidence = [(same[0], tuple(dict.fromkeys(f.kind for f in same))) for same in alike.values()]
     # The weakest model that is broken is named first: it says most about the system.
     evidence.sort(key=lambda each: _strength(each[1]))
@@ -364,7 +374,7 @@ def _observed(columns: TxnColumns) -> Observations:
     """Count the informative reads.
 
     A read counts if it saw a value that some operation wrote, or if it found nothing in a key that
-    some operation may have written.
+    some operation may have written. The initial state counts as written.
     """
     made = np.zeros(len(columns.values), dtype=np.bool_)
     made[columns.argument[columns.f == WRITE]] = True
@@ -374,7 +384,7 @@ def _observed(columns: TxnColumns) -> Observations:
         tells &= ~np.isin(columns.seen, nothing)
     told = np.diff(np.concatenate([[0], np.cumsum(tells)])[columns.seen_offset])
     outcome = np.repeat(columns.outcome, np.diff(columns.offset))
-    written = np.zeros(len(columns.keys), dtype=np.bool_)
+    written = np.array([value is not None for value in columns.initial], dtype=np.bool_)
     written[columns.key[(columns.f == WRITE) & (outcome != FAILED)]] = True
     answered = (columns.f == READ) & (outcome == OK)
     used = int(np.count_nonzero(answered & ((told > 0) | written[columns.key])))
@@ -391,21 +401,16 @@ def _summary(judgement: Judgement) -> str:
     )
 
 
-def _writing(columns: TxnColumns) -> UInt8s:
-    """Return 1 for each transaction that writes, else 0."""
-    total = np.concatenate([[0], np.cumsum(columns.f == WRITE)])
-    any_write: UInt8s = (total[columns.offset[1:]] > total[columns.offset[:-1]]).astype(np.uint8)
-    return any_write
-
-
-def _ambiguity(inferred: Inferred, words: Words, *, lists: bool) -> str:
+def _ambiguity(inferred: Inferred, words: Words) -> str:
     repeated = np.flatnonzero(inferred.writes.repeated)
     if not len(repeated):
         return ""
     version = int(repeated[0])
     key = words.key(int(inferred.columns.version_key[version]))
-    if not lists and inferred.columns.values[version] is None:
-        return f"nil was written to {key}, which looks the same as no write at all"
+    if version in inferred.columns.reset:
+        return (
+            f"{words.value(version)} was written to {key}, which looks the same as no write at all"
+        )
     return (
         f"{words.value(version)} was written to {key} more than once, so reads do not reveal "
         f"which write they saw"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, ClassVar, Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import model_named
@@ -70,6 +70,7 @@ class TransactionChecker:
     models: tuple[str, ...] = DEFAULT_MODELS
     assumed: KeyAssumptions | None = None
     name: str = "transactions"
+    knows_initial_state: ClassVar = True
 
     def check(self, history: History, budget: Budget) -> Verdict:
         from hearsay.checker.transactions.check import check  # noqa: PLC0415  Slow to import.
@@ -84,10 +85,9 @@ class TransactionChecker:
 
     def judgement(self, history: History, budget: Budget) -> Judgement:
         """Return the full analysis: dependencies, anomalies, and the models that they rule out."""
-        from hearsay.checker.transactions.check import judge  # noqa: PLC0415  Slow to import.
-        from hearsay.histories.txn_columns import to_txn_columns  # noqa: PLC0415  Slow to import.
+        from hearsay.checker.transactions.check import columns_of, judge  # noqa: PLC0415  Slow.
 
-        columns = to_txn_columns(history.ops, lists=WORKLOADS[self.workload].lists)
+        columns = columns_of(history, self.workload)
         return judge(
             columns, self.workload, tuple(map(model_named, self.models)), budget, self.assumed
         )

@@ -57,7 +57,11 @@ Auxiliary nodes let many dependencies share edges. The path A -rw-> auxiliary -O
 rw dependency from A to B.
 """
 WW_INFERRED: Final = 6
-"""A ww edge that is known only because the later writer had read the earlier version."""
+"""A ww edge that is certain only from read committed up, so that it is no part of a G0.
+
+Either it is known only because the later writer had read the earlier version, or the earlier writer
+has an unknown outcome, and counts as committed only because its write was read.
+"""
 
 
 def index_writes(

@@ -21,7 +21,7 @@ import numpy as np
 
 from hearsay.checker.transactions.inference.base import WriteIndex
 from hearsay.histories.columns import Int32s, Int64s
-from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
+from hearsay.histories.txn_columns import FAILED, NO_VERSION, WRITE, TxnColumns
 
 _NEAR_MAX: Final = 64
 """A limit on guessing which write a read saw, when many writes wrote the same value.
@@ -31,7 +31,7 @@ that completed after it. For a list, it tries the same total: twice this many ap
 """
 
 _BEFORE_ALL: Final = -1
-"""The pseudo-writer of the initial state, which a read of nil may have seen."""
+"""The pseudo-writer of the initial state, which a read of the initial value may have seen."""
 _UNDECIDED: Final = -2
 
 Decisions: TypeAlias = Mapping[int, int]
@@ -125,8 +125,6 @@ class Ambiguity:
         known = self.writer >= 0
         version[known] = argument[self.writer[known]]
         values = [*(columns.values[v] for v in columns.argument[made]), *columns.values]
-        # Rename written nils, to tell them from the state before all writes.
-        values = ["nil" if value is None else value for value in values]
         writers = np.full(len(self.choices), _UNDECIDED)
         writers[list(decided)] = list(decided.values())
         chosen = writers[self.choice]
@@ -147,6 +145,7 @@ class Ambiguity:
             seen_offset=np.concatenate([[0], np.cumsum(counts[kept])]),
             version_key=np.concatenate([columns.key[made], columns.version_key]),
             values=tuple(values),
+            reset=np.full_like(columns.reset, NO_VERSION),
         )
 
 
@@ -206,5 +205,5 @@ def _writers(columns: TxnColumns, txn_of: Int32s, read: int, made: list[int]) ->
     others = [m for m in made if txn_of[m] != own]
     sound = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others or made
     sound.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended))
-    is_nil = columns.values[columns.argument[made[0]]] is None
-    return (*sound, _BEFORE_ALL) if is_nil else tuple(sound)
+    is_initial = columns.reset[columns.key[read]] == columns.argument[made[0]]
+    return (*sound, _BEFORE_ALL) if is_initial else tuple(sound)

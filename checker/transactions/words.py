@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final
 
@@ -89,15 +90,25 @@ class Words:
         """
         columns = self._columns
         versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]].tolist()
-        if not self._lists:
-            return self.value(versions[0]) if versions else "nil"
-        end = len(versions)
-        if up_to in versions:
-            end = min(end, versions.index(up_to) + 3)
-        begin = max(0, end - _LIST_SHOWN)
-        shown = [self.value(version) for version in versions[begin:end]]
-        before, after = ["..."] * (begin > 0), ["..."] * (end < len(versions))
+        if not self._lists or self.lacks_initial(m):
+            return self.value(versions[0]) if versions else self.initial(int(columns.key[m]))
+        initial = columns.initial[columns.key[m]]
+        first = initial if isinstance(initial, tuple) else ()
+        end = versions.index(up_to) + 3 if up_to in versions else len(versions)
+        elements = [*first, *(columns.values[version] for version in versions[:end])]
+        shown = [describe_value(element) for element in elements[-_LIST_SHOWN:]]
+        before, after = ["..."] * (len(elements) > _LIST_SHOWN), ["..."] * (end < len(versions))
         return f"[{' '.join(before + shown + after)}]"
+
+    def initial(self, key: int) -> str:
+        """Describe what a key held before all transactions: ``nil``, ``0``, ``[]``."""
+        value = self._columns.initial[key]
+        return "[]" if self._lists and value is None else describe_value(value)
+
+    def lacks_initial(self, m: int) -> bool:
+        """Return whether the read ``m`` saw a list that does not begin as it did at first."""
+        version = self.last_seen(m)
+        return self._lists and version >= 0 and isinstance(self._columns.values[version], tuple)
 
     def length(self, m: int) -> int:
         """Return the length of the list that read ``m`` saw; for a register 1, or 0 for nil."""
@@ -149,6 +160,14 @@ class Words:
             if not self._lists:
                 break
         return " and then ".join(said)
+
+    def misses_own_write(self, m: int) -> bool:
+        """Return whether the read ``m`` lacks what its transaction had written to the key."""
+        columns = self._columns
+        before = slice(int(columns.offset[self._inferred.writes.txn_of[m]]), m)
+        is_own = (columns.f[before] != READ) & (columns.key[before] == columns.key[m])
+        own = columns.argument[before][is_own].tolist()
+        return not Counter(own if self._lists else own[-1:]) <= Counter(self.seen_by(m))
 
     def reads(self, row: int, key: int) -> list[int]:
         """Return the micro-operations in which a transaction read ``key`` before writing it."""

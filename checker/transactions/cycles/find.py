@@ -249,7 +249,9 @@ class _Hunt:
             case "G0":
                 return region.within_components(region.of_kinds((WW, *extras)), WW)
             case "G1c":
-                return region.within_components(region.of_kinds(depends), WR)
+                edges = region.of_kinds(depends)
+                first = region.within_components(edges, WR)
+                return first if len(first) else region.within_components(edges, WW_INFERRED)
             case "G-single":
                 first = region.closing(depends)
                 if not extras:
@@ -298,7 +300,7 @@ class _Hunt:
                 if not seen and work >= give_up and kind not in _ADYA:
                     self.undecided.append(kind.name)
                 return
-            steps = _simplest(self._steps(edges))
+            steps = _simplest(kind, self._steps(edges))
             cycle = Cycle(_special_name(kind, steps), steps)
             # The walk may reduce to a cycle of a worse class, which may have been found already.
             if cycle not in self.found:
@@ -382,9 +384,15 @@ class _Hunt:
 _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
 
 
-def _simplest(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def _simplest(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """Reduce a closed walk to a simple cycle, of the same class of anomaly if possible."""
     wanted = name_of(steps)
+
+    def is_other(part: tuple[Step, ...]) -> bool:
+        if kind is PREFIX_VIOLATION:
+            return any(step.kind == RW and part[at - 1].kind != WR for at, step in enumerate(part))
+        return name_of(part) != wanted
+
     while True:
         seen: dict[int, int] = {}
         for place, step in enumerate(steps):
@@ -393,7 +401,7 @@ def _simplest(steps: tuple[Step, ...]) -> tuple[Step, ...]:
                     steps[seen[step.src] : place],
                     steps[: seen[step.src]] + steps[place:],
                 )
-                steps = min(inner, outer, key=lambda part: (name_of(part) != wanted, len(part)))
+                steps = min(inner, outer, key=lambda part: (is_other(part), len(part)))
                 break
             seen[step.src] = place
         else:

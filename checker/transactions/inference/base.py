@@ -10,8 +10,9 @@ from numpy.typing import NDArray
 
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.engine import engine
+from hearsay.checker.transactions.kernels import WW, WW_INFERRED
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
-from hearsay.histories.txn_columns import OK, TxnColumns
+from hearsay.histories.txn_columns import OK, WRITE, TxnColumns
 
 PAIRS_KEPT: Final = 64
 """The number of lost updates that are kept as examples; further ones are only counted."""
@@ -108,13 +109,18 @@ class Edges:
             self.kind = np.append(self.kind, np.empty(missing, dtype=np.uint8))
             self.key = np.append(self.key, np.empty(missing, dtype=np.int32))
 
-    def graph(self, txns: int) -> Graph:
+    def graph(self, columns: TxnColumns) -> Graph:
+        """Return the edges as a graph of these transactions."""
+        txns, kind = len(columns.index), self.kind[: self.count]
+        # Below read committed, a write that was seen may still have been rolled back.
+        overwritten = np.flatnonzero(kind == WW)
+        kind[overwritten[columns.outcome[self.src[overwritten]] != OK]] = WW_INFERRED
         return Graph(
             txns=txns,
             nodes=self.nodes,
             src=self.src[: self.count],
             dst=self.dst[: self.count],
-            kind=self.kind[: self.count],
+            kind=kind,
             key=self.key[: self.count],
         )
 
@@ -160,6 +166,13 @@ def surely_committed(columns: TxnColumns) -> UInt8s:
     """
     committed: UInt8s = (columns.outcome == OK).astype(np.uint8)
     return committed
+
+
+def writing(columns: TxnColumns) -> UInt8s:
+    """Return 1 for each transaction that writes, else 0."""
+    total = np.concatenate([[0], np.cumsum(columns.f == WRITE)])
+    any_write: UInt8s = (total[columns.offset[1:]] > total[columns.offset[:-1]]).astype(np.uint8)
+    return any_write
 
 
 def find_lost_updates(columns: TxnColumns, writes: WriteIndex, external: UInt8s) -> LostUpdates:

@@ -251,11 +251,13 @@ def link_lists(
     seen: Array,
     writer: Array,
     txn_of: Array,
+    outcome: Array,
     committed: Array,
     unordered: Array,
     after: Array,
     first: Array,
     last_txn: Array,
+    last_ok: Array,
     src: Array,
     dst: Array,
     kind: Array,
@@ -263,9 +265,12 @@ def link_lists(
 ) -> int:
     """Add ww edges between the writers of consecutive versions; return how many.
 
-    Three more arrays are filled. ``after[v]`` is the first committed version after v that has a
-    different writer. ``first[k]`` is the first committed version of key k, and ``last_txn[k]`` is
-    the transaction that wrote the key's last committed version.
+    A further edge leads past writers of unknown outcome, as it holds even if they aborted.
+
+    Four more arrays are filled. ``after[v]`` is the first committed version after v that has a
+    different writer. ``first[k]`` is the first committed version of key k. ``last_txn[k]`` is the
+    transaction that wrote the key's last committed version, and ``last_ok[k]`` the last such writer
+    whose outcome is ok.
     """
     edges = 0
     for k in range(len(longest)):
@@ -277,6 +282,7 @@ def link_lists(
         next_version = -1
         next_txn = -1
         next_other = -1
+        next_ok = -1
         for at in range(seen_offset[m + 1] - 1, seen_offset[m] - 1, -1):
             version = seen[at]
             w = writer[version]
@@ -291,6 +297,16 @@ def link_lists(
                 continue
             if last_txn[k] < 0:
                 last_txn[k] = t
+            if outcome[t] == OK:
+                if next_ok < 0:
+                    last_ok[k] = t
+                elif next_ok not in (t, next_txn):
+                    src[edges] = t
+                    dst[edges] = next_ok
+                    kind[edges] = WW
+                    edge_key[edges] = k
+                    edges += 1
+                next_ok = t
             if t != next_txn:
                 if next_txn >= 0:
                     src[edges] = t

@@ -131,7 +131,7 @@ class _Inference:
         Call ``order_versions`` and ``judge_reads`` first.
         """
         columns = self._columns
-        capacity = len(columns.values) + 2 * int(np.count_nonzero(columns.f == READ))
+        capacity = 2 * len(columns.values) + 2 * int(np.count_nonzero(columns.f == READ))
         edges = Edges(capacity, len(columns.index))
         link_fans(edges, self._link(edges), self._run)
         return Inferred(
@@ -146,7 +146,7 @@ class _Inference:
             dirty=self._dirty,
             lost=find_lost_updates(columns, self._writes, self._external),
             cyclic=(),
-            graph=edges.graph(len(columns.index)),
+            graph=edges.graph(columns),
         )
 
     def _link(self, edges: Edges) -> Fans:
@@ -158,7 +158,7 @@ class _Inference:
         """
         columns, writes = self._columns, self._writes
         micro, versions, keys = len(columns.f), len(columns.values), len(columns.keys)
-        first, last_txn = (np.full(keys, -1, dtype=np.int32) for _ in range(2))
+        first, last_txn, last_ok = (np.full(keys, -1, dtype=np.int32) for _ in range(3))
         after = np.full(versions, -1, dtype=np.int32)
         edges.count = self._run.link_lists(
             self._longest,
@@ -166,11 +166,13 @@ class _Inference:
             columns.seen,
             writes.writer,
             writes.txn_of,
+            columns.outcome,
             self._committed,
             self._unordered,
             after,
             first,
             last_txn,
+            last_ok,
             *edges.arrays,
         )
         slot, reader = (np.empty(micro, dtype=np.int32) for _ in range(2))
@@ -195,10 +197,11 @@ class _Inference:
             reader,
         )
         unseen = self._unseen()
-        writers = np.flatnonzero(last_txn >= 0).astype(np.int32)
+        last = np.stack([last_txn, np.where(last_ok == last_txn, -1, last_ok)])
+        writers = np.nonzero(last >= 0)[1].astype(np.int32)
         return Fans(
             source_slot=np.concatenate([slot[:sources], writers]),
-            source_txn=np.concatenate([reader[:sources], last_txn[writers]]),
+            source_txn=np.concatenate([reader[:sources], last[last >= 0]]),
             source_kind=np.repeat(np.array([RW, WW], np.uint8), [sources, len(writers)]),
             target_slot=columns.key[unseen],
             target_txn=writes.txn_of[unseen],

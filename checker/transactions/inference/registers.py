@@ -57,10 +57,8 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
     """
     run = engine(steps_of(columns))
     writes = index_writes(columns)
-    # A written nil cannot be distinguished from the state before all writes.
-    if None in columns.values:
-        nil = [version for version, value in enumerate(columns.values) if value is None]
-        writes.repeated[nil] = 1
+    # A write of the initial value cannot be distinguished from the state before all writes.
+    writes.repeated[columns.reset[columns.reset >= 0]] = 1
     external, problem = (np.zeros(len(columns.f), dtype=np.uint8) for _ in range(2))
     committed = surely_committed(columns)
     run.judge_registers(
@@ -94,7 +92,7 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
         dirty=np.full(keys, -1, dtype=np.int32),
         lost=find_lost_updates(columns, writes, external),
         cyclic=(),
-        graph=edges.graph(txns),
+        graph=edges.graph(columns),
     )
     return _ordered(inferred, edges, readers, replaced, options or KeyAssumptions())
 
@@ -181,7 +179,7 @@ def _ordered(
     return replace(
         inferred,
         cyclic=tuple(map(int, cyclic)),
-        graph=edges.graph(len(columns.index)),
+        graph=edges.graph(columns),
     )
 
 

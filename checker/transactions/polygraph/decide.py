@@ -16,6 +16,7 @@ from hearsay.checker.consistency_models import UNTESTED, implied_by
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.inference.base import Inferred, distinct
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW
+from hearsay.checker.transactions.polygraph.cases import FORBIDS, CaseSearch
 from hearsay.checker.transactions.polygraph.problem import (
     Accesses,
     accesses_of,
@@ -70,9 +71,19 @@ A history can violate them without having a forbidden cycle. Lists have separate
 Registers have none, so a history of registers needs a search for an order before it can pass.
 """
 
-_NO_CYCLES: Final = frozenset(
-    {"view-serializable", "monotonic-view", "monotonic-snapshot-read", "pram"}
-)
+SAME_AS: Final[Mapping[str, str]] = {
+    "repeatable-read": "serializable",
+    "view-serializable": "serializable",
+    "forward-consistent-view": "consistent-view",
+    "parallel-snapshot-isolation": "consistent-view",
+}
+"""Models that demand the same order as another one.
+
+They differ from it only in what they say about predicates, about times that no client sees, or
+about the reads within one transaction.
+"""
+
+_NO_CYCLES: Final = frozenset({"monotonic-view", "monotonic-snapshot-read", "pram"})
 """Consistency models that cannot be proven merely by the absence of forbidden cycles."""
 
 _ANY_ORDER: Final = frozenset(
@@ -84,6 +95,13 @@ _ANY_ORDER: Final = frozenset(
 
 If the check for dependency cycles finds no violation of such a model, the model holds.
 """
+
+
+ANOMALIES: Final[Mapping[str, str]] = {
+    **{model: demand.anomaly for model, demand in DEMANDS.items()},
+    **FORBIDS,
+}
+"""For each model that has a search of its own, the anomaly to report if it finds no order."""
 
 
 class Orders:
@@ -98,6 +116,7 @@ class Orders:
 
     Attributes:
         known: The answers so far, by model.
+        budget: The limits for the searches that are still to come.
     """
 
     def __init__(
@@ -111,7 +130,7 @@ class Orders:
     ) -> None:
         self._inferred = inferred
         self._graph = graph
-        self._budget = budget
+        self.budget = budget
         self._lists = lists
         self.known = dict.fromkeys(broken, Solution.NO_ORDER)
 
@@ -121,29 +140,61 @@ class Orders:
 
     @cached_property
     def _are_writes_ordered(self) -> bool:
-        return not self._accesses.placed.all() and are_chains(self._accesses)
+        if not self._lists:
+            return are_chains(self._accesses)
+        unseen = self._accesses.key[~self._accesses.placed]
+        return len(distinct(unseen)) == len(unseen)
 
-    def answer(self, model: str) -> Solution:
-        """Return whether the transactions can be ordered as ``model`` demands."""
-        if self._lists and model in _OF_SESSIONS and self._inferred.unordered.any():
-            # These models allow reads to disagree on a list's order, but our checks for them assume
-            # that all reads agree.
+    def answer(self, model: str, *, tries_cases: bool = True) -> Solution:
+        """Return whether the transactions can be ordered as ``model`` demands.
+
+        If ``tries_cases`` is false, the answer is ``OPEN`` where it would take a ``CaseSearch``.
+        """
+        if self._is_beyond_checks(model):
             return Solution.OPEN
-        if model in DEMANDS:
-            return self._demanded(model)
-        if model in self.known:
+        if self.known.get(model, Solution.TOO_LARGE) is not Solution.TOO_LARGE:
             return self.known[model]
-        if model in _ANY_ORDER or self._cycles_tell_of(model):
+        same = SAME_AS.get(model, model)
+        if same in DEMANDS:
+            own = self._demanded(same)
+            return own if own is not Solution.TOO_LARGE else self._implied(same, DEMANDS) or own
+        if same in _ANY_ORDER or self._cycles_tell_of(same):
             return Solution.ORDER
-        stronger = [self._demanded(each) for each in DEMANDS if model in implied_by(each)]
-        weaker = [self._demanded(each) for each in DEMANDS if each in implied_by(model)]
-        for answer, answers in ((Solution.ORDER, stronger), (Solution.NO_ORDER, weaker)):
-            if answer in answers:
-                return answer
+        if (implied := self._implied(model, DEMANDS)) is not None:
+            return implied
+        if tries_cases and same in FORBIDS:
+            self.known[model] = self.known[same] = self.cases(same).answer()
+            return self.known[model]
+        if tries_cases and (implied := self._implied(model, FORBIDS)) is not None:
+            return implied
+        stronger = (answer for each, answer in self.known.items() if model in implied_by(each))
         given_up = (each for each in stronger if each in (Solution.TOO_LONG, Solution.TOO_LARGE))
         return next(given_up, Solution.OPEN)
 
+    def cases(self, model: str) -> CaseSearch:
+        """Return the search that decides ``model``, a key of ``FORBIDS``."""
+        return CaseSearch(self._inferred, self._accesses, model, self.budget, lists=self._lists)
+
+    def _implied(self, model: str, others: Iterable[str]) -> Solution | None:
+        """Return the answer that follows from a stronger or weaker one of ``others``, if any."""
+        for other in others:
+            decide = self._demanded if other in DEMANDS else self.answer
+            if model in implied_by(other) and decide(other) is Solution.ORDER:
+                return Solution.ORDER
+            if other in implied_by(model) and decide(other) is Solution.NO_ORDER:
+                return Solution.NO_ORDER
+        return None
+
+    def _is_beyond_checks(self, model: str) -> bool:
+        """Return whether reads disagree on a list's order, and ``model`` allows that.
+
+        Our checks for such models assume that all reads agree.
+        """
+        return self._lists and model in _OF_SESSIONS and bool(self._inferred.unordered.any())
+
     def _demanded(self, model: str) -> Solution:
+        if self._is_beyond_checks(model):
+            return Solution.OPEN
         for other, known in self.known.items():
             if known is Solution.ORDER and model in implied_by(other):
                 return known
@@ -164,12 +215,12 @@ class Orders:
             is_snapshot=demand.by == "snapshot",
         )
         if not is_visible:
-            return solve(polygraph, self._budget)
+            return solve(polygraph, self.budget)
         return knows_no_better(
             polygraph,
             self._graph,
             self._inferred,
-            self._budget,
+            self.budget,
             causal=demand.by != "atomic",
             sessions=PROCESS not in demand.without,
             converges=self._lists or demand.by != "past",
@@ -185,17 +236,18 @@ class Orders:
         transactions.
         """
         if demand.by == "snapshot":
-            unseen = self._accesses.key[~self._accesses.placed]
-            return len(distinct(unseen)) == len(unseen)
+            return self._are_writes_ordered
         return demand.by == "serial" or PROCESS in demand.without
 
     def _cycles_tell_of(self, model: str) -> bool:
         """Return whether the absence of forbidden cycles proves that this history meets ``model``.
 
-        Call this only for models that have no search for an order (no entry in ``DEMANDS``).
+        Call this only for models that have no entry in ``DEMANDS``.
         """
-        if model in UNTESTED | _NO_CYCLES or (model in _OF_SESSIONS and not self._lists):
+        if model in UNTESTED | _NO_CYCLES:
             return False
-        if self._lists and "update-atomic" not in implied_by(model):
-            return True
-        return self._are_writes_ordered
+        if self._lists and model in _OF_SESSIONS | {"monotonic-atomic-view", "prefix"}:
+            return True  # For these, appends that nobody saw can follow the order that is known.
+        # No class of cycles covers all that these two forbid.
+        is_missed = model in _OF_SESSIONS | {"monotonic-atomic-view", "update-atomic"}
+        return not is_missed and self._are_writes_ordered

@@ -367,7 +367,7 @@ class Reasons:
         """
         read = f"read {self._words.key(first.key)}"
         if first.version < 0:
-            read += f" -> {'[]' if self._lists else 'nil'}"
+            read += f" -> {self._words.initial(first.key)}"
         else:
             value = self._words.value(first.version)
             read += f" {'up to' if self._lists else '->'} {value} from {_name(first.writer)}"

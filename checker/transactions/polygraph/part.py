@@ -59,6 +59,7 @@ def part_of(columns: TxnColumns, writes: WriteIndex, rows: Int64s, *, lists: boo
             0, np.cumsum(np.bincount(micro_of_seen[shown], minlength=len(columns.f))[micro])
         ).astype(np.int64),
         seen=renumbered[seen],
+        reset=renumbered[columns.reset],
         version_key=columns.version_key[versions],
         values=tuple(columns.values[version] for version in versions),
     )

@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from hearsay.checker.base import Deadline, never
 from hearsay.checker.transactions.engine import engine
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.kernels import PROCESS, REALTIME
@@ -51,8 +52,10 @@ class TransactionRefuter:
         if REALTIME not in demand.without:
             self._known[:-1, :-1] |= columns.completed[:, None] < columns.invoked
 
-    def narrowed(self) -> range:
+    def narrowed(self, deadline: Deadline = never) -> range:
         """Return a range of transactions that together violate the model, or an empty range.
+
+        The range is also empty if none was found by the ``deadline``.
 
         Most anomalies span few transactions, so short ranges are tried first. That is cheaper than
         beginning with the whole history, as the cost grows with the cube of a range's length.
@@ -61,6 +64,8 @@ class TransactionRefuter:
         for width in _WIDTHS:
             for begin in range(0, max(txns - width // 2, 1), width // 2):
                 part = range(begin, min(begin + width, txns))
+                if deadline():
+                    return range(0)
                 if self.refutes(part):
                     return part
             if width >= txns:

@@ -13,21 +13,33 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import implied_by, ruled_out_by
-from hearsay.checker.transactions.check import Judgement, judge
-from hearsay.checker.transactions.polygraph.decide import DEMANDS
+from hearsay.checker.consistency_models import IMPLIES, implied_by, ruled_out_by
+from hearsay.checker.transactions.check import Judgement, check, columns_of, judge
+from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op
-from hearsay.histories.txn_columns import to_txn_columns
 from tests.checker.transactions.definitions import broken_levels, relations
 from tests.checker.transactions.oracle import (
+    consistent_view,
+    cursor_stability,
     is_causal,
     is_read_committed,
+    is_read_uncommitted,
     is_serializable,
     is_snapshot_isolated,
     is_visible,
+    monotonic_atomic_view,
+    obeys,
+    prefix,
+    update_atomic,
+    update_serializable,
 )
-from tests.checker.transactions.random_histories import small_history, with_fewer_values
+from tests.checker.transactions.random_histories import (
+    any_history,
+    small_history,
+    with_fewer_values,
+    with_initial_state,
+)
 
 _PRINTED_EVERY = 1_000
 
@@ -40,22 +52,35 @@ _DEFINITIONS: dict[str, Callable[[History], bool | None]] = {
     "strict-serializable": partial(is_serializable, strict=True),
     "strong-session-serializable": partial(is_serializable, sessions=True),
     "serializable": is_serializable,
+    "view-serializable": is_serializable,
+    "repeatable-read": is_serializable,
+    "update-serializable": partial(obeys, rule=update_serializable, sees_itself=False),
     "strong-snapshot-isolation": partial(is_snapshot_isolated, strict=True),
     "strong-session-snapshot-isolation": partial(is_snapshot_isolated, sessions=True),
     "snapshot-isolation": is_snapshot_isolated,
+    "parallel-snapshot-isolation": partial(obeys, rule=consistent_view, sees_itself=True),
+    "forward-consistent-view": partial(obeys, rule=consistent_view, sees_itself=False),
+    "consistent-view": partial(obeys, rule=consistent_view, sees_itself=False),
+    "cursor-stability": partial(obeys, rule=cursor_stability, sees_itself=False),
+    "prefix": partial(obeys, rule=prefix, sees_itself=True),
+    "update-atomic": partial(obeys, rule=update_atomic, sees_itself=True),
     "strong-session-causal-cerone": partial(is_visible, transitively=True, sessions=True),
     "causal-cerone": partial(is_visible, transitively=True),
     "causal": is_causal,
     "strong-session-read-atomic": partial(is_visible, transitively=False, sessions=True),
     "read-atomic": partial(is_visible, transitively=False),
+    "monotonic-atomic-view": partial(obeys, rule=monotonic_atomic_view, sees_itself=False),
     "strong-session-read-committed": partial(is_read_committed, sessions=True),
     "read-committed": is_read_committed,
+    "strong-read-uncommitted": partial(is_read_uncommitted, strict=True),
+    "strong-session-read-uncommitted": partial(is_read_uncommitted, sessions=True),
+    "read-uncommitted": is_read_uncommitted,
 }
 
 
-def judged(history: History, *, lists: bool, models: Collection[str] = DEMANDS) -> Judgement:
+def judged(history: History, *, lists: bool, models: Collection[str] = _DEFINITIONS) -> Judgement:
     workload = "append" if lists else "wr"
-    return judge(to_txn_columns(history.ops, lists=lists), workload, models, Budget())
+    return judge(columns_of(history, workload), workload, models, Budget())
 
 
 def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
@@ -67,13 +92,49 @@ def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:
     counts: Counter[str] = Counter()
     for seed in seeds:
         rng = random.Random(seed)
-        history = small_history(rng, lists=lists, read_back=rng.random() < 0.7)
+        history = _drawn(rng, lists=lists)
         judgement = judged(history, lists=lists)
         for model, holds in _truth(history, lists=lists).items():
             possible = model not in judgement.ruled_out
             what = "missed" if possible else "false alarm"
             assert possible == holds, in_words(seed, model, what, history)
             counts[f"{model}: {'holds' if holds else 'broken'}"] += 1
+    return counts
+
+
+def _drawn(rng: random.Random, *, lists: bool) -> History:
+    if rng.random() < 0.3:
+        return any_history(rng, lists=lists)
+    return small_history(rng, lists=lists, read_back=rng.random() < 0.7)
+
+
+def at_every_level(seeds: range, *, lists: bool) -> Counter[str]:
+    """Ask for each consistency model by itself, and count the kinds of verdicts.
+
+    Raise AssertionError if a verdict contradicts brute force or the verdict on a weaker model, or
+    if it changes when the keys begin with other values than nil.
+    """
+    counts: Counter[str] = Counter()
+    workload = "append" if lists else "wr"
+    for seed in seeds:
+        rng = random.Random(seed)
+        history = any_history(rng, lists=lists)
+        if rng.random() < 0.3:
+            history = with_fewer_values(history, rng)
+        begun = with_initial_state(history, lists=lists)
+        verdicts = {model: check(begun, workload=workload, models=[model]) for model in IMPLIES}
+        broken = {model for model, verdict in verdicts.items() if isinstance(verdict, Invalid)}
+        truth = _truth(history, lists=lists)
+        for model, verdict in verdicts.items():
+            counts[f"{model}: {type(verdict).__name__}"] += 1
+            if isinstance(verdict, Valid):
+                holds = truth.get(model, True) and broken.isdisjoint(implied_by(model))
+                assert holds, in_words(seed, model, "missed", history)
+            elif model in broken:
+                assert not truth.get(model), in_words(seed, model, "false alarm", history)
+        model = rng.choice(list(IMPLIES))
+        is_broken = isinstance(check(history, workload=workload, models=[model]), Invalid)
+        assert is_broken == (model in broken), in_words(seed, model, "initial state", history)
     return counts
 
 
@@ -158,6 +219,8 @@ def main() -> None:
             ("registers", against_brute_force(seeds, lists=False)),
             ("lists, values twice", with_repeated_values(seeds, lists=True)),
             ("registers, values twice", with_repeated_values(seeds, lists=False)),
+            ("lists, level by level", at_every_level(seeds[::10], lists=True)),
+            ("registers, level by level", at_every_level(seeds[::10], lists=False)),
             ("levels", against_definitions(seeds)),
         ):
             totals.setdefault(kind, Counter()).update(counts)

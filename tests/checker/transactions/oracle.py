@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import combinations, product
+from itertools import combinations, permutations, product
 from typing import NamedTuple
 
 from hearsay.histories.call import (
@@ -140,6 +140,146 @@ def is_visible(history: History, *, transitively: bool, sessions: bool = False) 
     return _sees_own_writes(history) and any(
         _commits(ops, _Past({}, {}), may_know, sessions) for ops in _committed(history)
     )
+
+
+def is_read_uncommitted(
+    history: History, *, sessions: bool = False, strict: bool = False
+) -> bool | None:
+    """Return whether the appends of committed transactions fit one order of these transactions.
+
+    Return None unless the history has lists whose reads agree, with no element appended twice.
+    """
+    appends = [
+        (step, op)
+        for op in history.ops
+        if isinstance(op.call, Txn)
+        for step in op.call.micro
+        if not isinstance(step, Read)
+    ]
+    writer = {(step.key, step.element): op for step, op in appends if isinstance(step, Append)}
+    if len(writer) < len(appends):
+        return None
+    reads = [(key, seen) for op in history.ops for key, seen, _ in _reads(op)]
+    longest: dict[str, tuple[Scalar, ...]] = {}
+    for key, seen in reads:
+        if isinstance(seen, tuple):
+            shorter, longest[key] = sorted((longest.get(key, ()), seen), key=len)
+            if longest[key][: len(shorter)] != shorter:
+                return None
+
+    def fits(order: Sequence[Op]) -> bool:
+        if any(_precedes(b, a, sessions or strict, strict) for a, b in combinations(order, 2)):
+            return False
+        for key, seen in longest.items():
+            # As in Elle, only a transaction's last append must follow the list if nobody saw it.
+            last = [op for op in order if key in _written(op) and _last_append(op, key) not in seen]
+            shown = [order.index(op) for one in seen if (op := writer[key, one]) in order]
+            if shown != sorted(shown) or any(
+                order.index(op) < max(shown, default=0) for op in last
+            ):
+                return False
+        return True
+
+    return any(fits(order) for ops in _committed(history) for order in permutations(ops))
+
+
+def _last_append(op: Op, key: str) -> Scalar:
+    appended = _installed(op, {})[key]
+    assert isinstance(appended, tuple)
+    return appended[-1]
+
+
+Seen = tuple[str, int]
+"""A key, and the number of the version that a read saw; 0 is nil."""
+Rule = Callable[[History, Op, "_Past", Sequence[Seen]], frozenset[int] | None]
+"""Says which transactions one knows of, given the version that each read saw; None if forbidden."""
+
+
+def obeys(history: History, rule: Rule, *, sees_itself: bool) -> bool | None:
+    """Return whether some order of commits, and some source for each read, satisfies ``rule``.
+
+    If a transaction misses its own write, return False if it must see itself (``sees_itself``), and
+    otherwise None: Elle allows that, but no definition says what such a read implies.
+    """
+    if not _sees_own_writes(history):
+        return False if sees_itself else None
+
+    def may_know(op: Op, past: _Past) -> Iterator[frozenset[int]]:
+        for choice in product(*_versions_seen(op, past.versions)):
+            if (known := rule(history, op, past, choice)) is not None:
+                yield known
+
+    return any(_commits(ops, _Past({}, {}), may_know, False) for ops in _committed(history))
+
+
+def cursor_stability(
+    _: History, op: Op, past: _Past, reads: Sequence[Seen]
+) -> frozenset[int] | None:
+    """Nobody writes a key between a transaction's read of it and its write (Adya 1999)."""
+    own = [read for read in reads if read[0] in _written(op)]
+    return None if _missed(past, own) else frozenset()
+
+
+def monotonic_atomic_view(
+    _: History, __: Op, past: _Past, reads: Sequence[Seen]
+) -> frozenset[int] | None:
+    """No read misses a transaction that an earlier read saw (Bailis et al. 2013)."""
+    vanished = (_sources(past, reads[:at]) & _missed(past, [read]) for at, read in enumerate(reads))
+    return None if any(vanished) else frozenset()
+
+
+def update_atomic(_: History, op: Op, past: _Past, reads: Sequence[Seen]) -> frozenset[int] | None:
+    """A transaction sees those that it read from or overwrote (Cerone et al. 2015)."""
+    known = _sources(past, reads) | _overwritten(op, past)
+    return None if known & _missed(past, reads) else known
+
+
+def consistent_view(
+    _: History, op: Op, past: _Past, reads: Sequence[Seen]
+) -> frozenset[int] | None:
+    """A transaction sees all that it depends on, however indirectly (Adya 1999)."""
+    return _with_their_past(_sources(past, reads) | _overwritten(op, past), past, reads)
+
+
+def prefix(_: History, __: Op, past: _Past, reads: Sequence[Seen]) -> frozenset[int] | None:
+    """A transaction sees some prefix of the order of commits (Cerone et al. 2015)."""
+    order = list(past.known)
+    size = max((order.index(source) + 1 for source in _sources(past, reads)), default=0)
+    return None if _missed(past, reads).intersection(order[:size]) else frozenset()
+
+
+def update_serializable(
+    history: History, op: Op, past: _Past, reads: Sequence[Seen]
+) -> frozenset[int] | None:
+    """Writers run serially, and a reader sees all that must precede what it saw (Adya 1999)."""
+    if _written(op) and _missed(past, reads):
+        return None
+    earlier = (history.op(index) for index in past.known)
+    overtaken = {
+        other.index
+        for other in earlier
+        if _written(other) and any(key in _written(op) for key, _ in _seen_outside(other))
+    }
+    return _with_their_past(_sources(past, reads) | _overwritten(op, past) | overtaken, past, reads)
+
+
+def _with_their_past(
+    known: frozenset[int], past: _Past, reads: Sequence[Seen]
+) -> frozenset[int] | None:
+    known = known.union(*(past.known[other] for other in known))
+    return None if known & _missed(past, reads) else known
+
+
+def _sources(past: _Past, reads: Sequence[Seen]) -> frozenset[int]:
+    return frozenset(past.versions[key][at - 1][0] for key, at in reads if at)
+
+
+def _missed(past: _Past, reads: Sequence[Seen]) -> frozenset[int]:
+    return frozenset(by for key, at in reads for by, _ in past.versions.get(key, ())[at:])
+
+
+def _overwritten(op: Op, past: _Past) -> frozenset[int]:
+    return _missed(past, [(key, 0) for key in _written(op)])
 
 
 class _Past(NamedTuple):

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Callable
+from itertools import count
 from typing import cast
 
 from msgspec.structs import replace
 
 from hearsay.histories.call import Append, Micro, Ok, Read, Scalar, Txn, Value, Write
-from hearsay.histories.history import History
+from hearsay.histories.history import History, InitialState
+from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Op
 from tests.checker.transactions.executors import (
     Database,
@@ -49,6 +52,65 @@ def small_history(
     if rng.random() < 0.4:
         history = _altered(history, rng)
     return history
+
+
+def any_history(rng: random.Random, *, lists: bool) -> History:
+    """Make up to five transactions whose reads see versions at random, mostly committed ones.
+
+    No database is imitated, so this finds the shapes that lie between the well-known levels.
+    """
+    keys, numbers = "xyz"[: rng.randint(1, 3)], count(1)
+    calls = [
+        [(rng.choice(keys), next(numbers) * (rng.random() < 0.5)) for _ in range(rng.randint(1, 4))]
+        for _ in range(rng.randint(2, 5))
+    ]
+    held: dict[str, list[tuple[int, ...]]] = {key: [()] for key in keys}
+    lines = []
+    for steps in calls:
+        own: dict[str, tuple[int, ...]] = {}
+        seen: dict[str, tuple[int, ...]] = {}
+        texts, answers = [], []
+        for key, value in steps:
+            if value:
+                own[key] = (*own.get(key, held[key][-1]), value)
+                texts.append(f"{'append' if lists else 'write'} {key} {value}")
+                continue
+            if key not in seen or rng.random() < 0.3:
+                seen[key] = rng.choice(held[key])
+            answer = own.get(key, seen[key]) if rng.random() < 0.95 else seen[key]
+            texts.append(f"read {key}")
+            answers.append(str(list(answer) if lists else answer[-1]) if answer else "nil")
+        for key, elements in own.items():
+            # Now and then a write lands before the latest one, in one key but not in the others.
+            is_early = lists and rng.random() < 0.1
+            held[key].append((*elements[-1:], *elements[:-1]) if is_early else elements)
+        began = rng.randrange(40)
+        told = f" -> {' | '.join(answers)}" * bool(answers) + f" [{began}, {began + 9}]"
+        if rng.random() < 0.15:
+            told = f": unknown (lost) [{began}, ?]"
+        lines.append((began, f"txn {{ {'; '.join(texts)} }}{told}"))
+    free: list[float] = []
+    rows = []
+    for began, line in sorted(lines):
+        process = next((at for at, end in enumerate(free) if end < began), len(free))
+        free[process : process + 1] = [math.inf if "?" in line else began + 9]
+        rows.append(f"{process}: {line}")
+    return parse_history("\n".join(rows))
+
+
+def with_initial_state(history: History, *, lists: bool) -> History:
+    """Return the same history for registers that begin as 0, or lists that begin as [-1 -2]."""
+    first = (-1, -2) if lists else 0
+
+    def seen(value: Value) -> Value:
+        return (-1, -2, *value) if isinstance(value, tuple) else first if value is None else value
+
+    def begun(op: Op) -> Op:
+        changed = _renamed(op, seen)
+        return replace(changed, call=op.call) if lists else changed
+
+    initial = InitialState(dict.fromkeys("xyz", first))
+    return History(tuple(map(begun, history.ops)), initial=initial)
 
 
 def with_fewer_values(history: History, rng: random.Random) -> History:

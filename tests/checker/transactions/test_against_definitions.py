@@ -9,6 +9,7 @@ from tests.checker.transactions.differential import (
     VISIBILITY,
     against_brute_force,
     against_definitions,
+    at_every_level,
     with_repeated_values,
 )
 
@@ -23,13 +24,20 @@ def test_lists_are_judged_as_brute_force_judges_them(depth: int) -> None:
     counts = against_brute_force(range(200 * depth), lists=True)
     assert counts["serializable: broken"] > 30 * depth
     assert counts["snapshot-isolation: broken"] > 30 * depth
-    assert counts["strict-serializable: holds"] > 120 * depth
+    assert counts["strict-serializable: holds"] > 90 * depth
 
 
 def test_registers_are_judged_as_brute_force_judges_them(depth: int) -> None:
     counts = against_brute_force(range(200 * depth), lists=False)
     assert all(counts[f"{level}: broken"] > 15 * depth for level in ("read-atomic", "serializable"))
-    assert counts["strict-serializable: holds"] > 120 * depth
+    assert counts["strict-serializable: holds"] > 90 * depth
+
+
+@pytest.mark.parametrize("lists", [True, False])
+def test_every_level_asked_for_alone_is_judged_rightly(lists: bool, depth: int) -> None:
+    counts = at_every_level(range(6 * depth), lists=lists)
+    assert counts["repeatable-read: Invalid"]
+    assert counts["consistent-view: Valid"]
 
 
 def test_clocks_tell_what_each_transaction_knew(

@@ -90,8 +90,7 @@ def test_the_fewest_transactions_are_shown_and_what_speaks_against_each_order() 
         "Yet T3 read x -> 1 from T1, not the 2 from T2, so T1 wrote x last",
         "T3 read x from T1, so T3 must see T1's writes",
         "But T3 read y -> 2 from T2, not the 1 from T1",
-        "breaks view-serializable, read-atomic, repeatable-read and all stronger levels, "
-        "such as serializable",
+        "breaks read-atomic, repeatable-read and all stronger levels, such as serializable",
     )
 
 
@@ -131,7 +130,7 @@ def test_a_search_that_needs_too_much_memory_is_inconclusive() -> None:
     assert verdict.cause is Cause.MEMORY_LIMIT
 
 
-def test_what_lies_between_decided_models_may_stay_open() -> None:
+def test_a_long_fork_beside_blind_writes_is_parallel_snapshot_isolated() -> None:
     text = FRACTURED.replace("read x; read y } -> 1 | 2", "read x; read y } -> 1 | 1")
     fork = f"""{text}
     4: write p 1                             [0, 30]
@@ -141,9 +140,7 @@ def test_what_lies_between_decided_models_may_stay_open() -> None:
     known = fork[fork.index("4:") :]
     model = "parallel-snapshot-isolation"
     assert isinstance(check(parse_history(known), workload="wr", models=[model]), Valid)
-    verdict = check(parse_history(fork), workload="wr", models=[model])
-    assert isinstance(verdict, Inconclusive)
-    assert verdict.cause is Cause.INCOMPLETE_EVIDENCE
+    assert isinstance(check(parse_history(fork), workload="wr", models=[model]), Valid)
 
 
 @pytest.mark.parametrize(("second", "holds"), [(1, True), (3, False)])

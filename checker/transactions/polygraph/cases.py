@@ -1,0 +1,282 @@
+"""Decide the models that lie between read committed and serializability, by trying cases.
+
+Such a model holds if the writes of each key can be ordered so that no cycle arises which the model
+forbids (Adya 1999). All of these models forbid G1c, so one order of commits orders every key. The
+search guesses that order, and looks for a forbidden cycle. If it finds one, then one of the few
+guesses on which the cycle rests must be wrong, and each is reversed in turn.
+
+Example: A and B write x, and C reads first A's x, then B's. If A wrote first, C missed B's write
+although it saw it; if B did, C missed A's. Consistent view allows neither.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from heapq import heapify, heappop, heappush
+from types import MappingProxyType
+from typing import Final, TypeAlias
+
+import numpy as np
+
+from hearsay.checker.base import Budget
+from hearsay.checker.consistency_models import ruled_out_by
+from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.cycles.find import find_cycles
+from hearsay.checker.transactions.cycles.graph import components, on_cycles
+from hearsay.checker.transactions.inference.base import Inferred, writing
+from hearsay.checker.transactions.kernels import PROCESS, REALTIME, RW, WR, WW
+from hearsay.checker.transactions.polygraph.problem import Accesses, polygraph_of
+from hearsay.checker.transactions.polygraph.solve import Solution
+from hearsay.checker.transactions.words import Words
+from hearsay.histories.columns import Int64s
+from hearsay.histories.txn_columns import OK, READ
+
+FORBIDS: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        "cursor-stability": "G-cursor",
+        "monotonic-atomic-view": "observed-transaction-vanishes",
+        "update-atomic": "write-conflict",
+        "consistent-view": "G-single",
+        "prefix": "prefix-violation",
+        "update-serializable": "G-update",
+    }
+)
+"""The models that are decided here, weakest first, each with the anomaly that defines it."""
+
+_TRIES_MAX: Final = 500
+"""The most orders of commits that one search tries; each may add a level of recursion."""
+
+Pair: TypeAlias = tuple[int, int]
+"""Two transactions that wrote the same key, the earlier one first."""
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """A forbidden cycle, and the orders of writes that would create it."""
+
+    guesses: tuple[Pair, ...]
+    cycle: tuple[Step, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class _Refutation:
+    """The proof that no order of commits has all the pairs ``blamed``."""
+
+    blamed: frozenset[Pair]
+    cases: tuple[Case, ...]
+
+
+class CaseSearch:
+    """Searches for an order of the writes under which a history satisfies a model.
+
+    Args:
+        inferred: The history; it must have no G1c.
+        accesses: Its reads and writes.
+        model: A key of ``FORBIDS``.
+        budget: Only its deadline is used.
+        lists: True if reads return lists.
+
+    Attributes:
+        cases: After the answer ``NO_ORDER``, cases that cover every order of writes without G1c.
+    """
+
+    def __init__(
+        self, inferred: Inferred, accesses: Accesses, model: str, budget: Budget, *, lists: bool
+    ) -> None:
+        self._inferred = inferred
+        self._accesses = accesses
+        self._model = model
+        self._budget = budget
+        self._words = Words(inferred, lists=lists)
+        self._lists = lists
+        self._known = polygraph_of(
+            inferred, inferred.graph, accesses, without=(PROCESS, REALTIME, RW), is_snapshot=False
+        )
+        self._after: list[list[int]] = [[] for _ in range(self._known.nodes)]
+        for src, dst in zip(self._known.src.tolist(), self._known.dst.tolist(), strict=True):
+            self._after[src].append(dst)
+        self._tries_left = _TRIES_MAX
+        self.cases: tuple[Case, ...] = ()
+
+    def answer(self) -> Solution:
+        """Return whether there is such an order.
+
+        Cost: one search for cycles if transactions wrote in the order in which they ended;
+        otherwise one more for each guess that is reversed.
+        """
+        try:
+            refutation = self._refuted(())
+        except TimeoutError:
+            return Solution.TOO_LONG
+        if refutation is None:
+            return Solution.ORDER
+        self.cases = refutation.cases
+        return Solution.NO_ORDER
+
+    def _refuted(self, fixed: tuple[Pair, ...]) -> _Refutation | None:
+        """Prove that no order with the pairs ``fixed`` will do, or return None if one does."""
+        if not self._tries_left or self._budget.deadline():
+            raise TimeoutError
+        self._tries_left -= 1
+        rank = self._ranks(fixed)
+        if rank is None:
+            return _Refutation(self._circular(fixed), ())
+        case = self._forbidden(rank)
+        if case is None:
+            return None
+        initial = self._accesses.txns - 1
+        guesses = [pair for pair in dict.fromkeys(case.guesses) if pair[0] != initial]
+        blamed = {pair for pair in guesses if pair in fixed}
+        cases: tuple[Case, ...] = ()
+        evident: set[Pair] = set()
+        for first, second in (pair for pair in guesses if pair not in fixed):
+            reverse = self._refuted((*fixed, (second, first)))
+            # If the reversal is not to blame, the other reversals would fail in the same way.
+            if reverse is None or (second, first) not in reverse.blamed:
+                return reverse
+            if len(reverse.blamed) == 1 and not reverse.cases:  # It contradicts what is known.
+                evident.add((first, second))
+            blamed |= reverse.blamed - {(second, first)}
+            cases += reverse.cases
+        case = Case(tuple(pair for pair in guesses if pair not in evident), case.cycle)
+        return _Refutation(frozenset(blamed), (case, *cases))
+
+    def _ranks(self, fixed: Sequence[Pair]) -> Int64s | None:
+        """Guess each node's place in the order of commits; return None if there is no order.
+
+        Within what is known and ``fixed``, transactions commit in the order in which they ended.
+        """
+        known = self._known
+        degree = np.bincount(known.dst, minlength=known.nodes).tolist()
+        after = list(self._after)
+        for first, second in fixed:
+            after[first] = [*after[first], second]
+            degree[second] += 1
+        priority = known.priority.tolist()
+        ready = [(priority[node], node) for node in range(known.nodes) if not degree[node]]
+        heapify(ready)
+        order = []
+        while ready:
+            order.append(heappop(ready)[1])
+            for node in after[order[-1]]:
+                degree[node] -= 1
+                if not degree[node]:
+                    heappush(ready, (priority[node], node))
+        return np.argsort(order) if len(order) == known.nodes else None
+
+    def _circular(self, fixed: Sequence[Pair]) -> frozenset[Pair]:
+        """Return the pairs that lie on a cycle of ``fixed`` and the known order."""
+        first, second = np.array(fixed, dtype=np.int32).reshape(-1, 2).T
+        known = self._known
+        _, part = components(known.nodes, np.append(known.src, first), np.append(known.dst, second))
+        return frozenset(pair for pair in fixed if part[pair[0]] == part[pair[1]])
+
+    def _forbidden(self, rank: Int64s) -> Case | None:
+        """Return a cycle that the model forbids, if transactions commit in the order ``rank``."""
+        accesses = self._accesses
+        order = np.lexsort((rank[accesses.writer], accesses.key))
+        if self._model in ("monotonic-atomic-view", "update-atomic"):
+            return next(self._missed_at_once(order, rank), None)
+        successor = np.full(len(order), -1, dtype=np.int32)
+        successor[order[:-1]] = np.where(np.diff(accesses.key) == 0, accesses.writer[order[1:]], -1)
+        # The writer and the readers of each version come before the writer of the next.
+        read = np.repeat(np.arange(len(order)), np.diff(accesses.reader_from))
+        version = np.append(np.arange(len(order)), read)
+        src, dst = np.append(accesses.writer, accesses.reader), successor[version]
+        kind = np.repeat(np.array([WW, RW], dtype=np.uint8), [len(order), len(read)])
+        graph = self._inferred.graph
+        new = (dst >= 0) & (src != dst) & (src < graph.txns)
+        graph = replace(
+            graph,
+            src=np.append(graph.src, src[new]),
+            dst=np.append(graph.dst, dst[new]),
+            kind=np.append(graph.kind, kind[new]),
+            key=np.append(graph.key, accesses.key[version[new]]),
+        )
+        cycles = find_cycles(
+            graph,
+            on_cycles(graph),
+            writing(self._inferred.columns),
+            known=(),
+            wanted=(),
+            deadline=self._budget.deadline,
+        )
+        found = [each.steps for each in cycles.found if self._model in ruled_out_by([each.name])]
+        if not found and self._model in ruled_out_by(cycles.undecided):
+            raise TimeoutError
+        cycle = min(found, key=len, default=None)
+        return None if cycle is None else Case(self._guesses(cycle, rank), cycle)
+
+    def _missed_at_once(self, order: Int64s, rank: Int64s) -> Iterator[Case]:
+        """Yield a cycle for each read that missed the write of a transaction that it had to see.
+
+        Under monotonic atomic view, a read must see the transactions that earlier reads saw. Under
+        update atomicity, it must see all that its transaction read from or overwrote.
+
+        Args:
+            order: The writes, sorted by key and then by ``rank``.
+            rank: The place of each transaction in the order of commits.
+        """
+        accesses, columns = self._accesses, self._inferred.columns
+        places = list(
+            zip(accesses.key.tolist(), rank[accesses.writer[order]].tolist(), strict=True)
+        )
+        is_update = self._model == "update-atomic"
+        for row in np.flatnonzero(columns.outcome == OK).tolist():
+            reads = [m for m in self._words.micro_of(row) if columns.f[m] == READ]
+            sources = [(self._source(m, row), int(columns.key[m])) for m in reads]
+            written = self._keys_written(row) if is_update else set()
+            for at, (source, key) in enumerate(sources):
+                if source is None or not self._inferred.external[reads[at]]:
+                    continue
+                seen = dict(sources if is_update else sources[:at])
+                begin, end = (bisect(places, (key, rank[each])) for each in (source, row))
+                for missed in accesses.writer[order[begin:end]].tolist():
+                    miss = Step(src=row, dst=missed, kind=RW, key=key)
+                    if missed in seen:
+                        saw = Step(src=missed, dst=row, kind=WR, key=seen[missed])
+                        yield Case(((source, missed),), (miss, saw))
+                    elif missed != row and (both := written & self._keys_written(missed)):
+                        overwrote = Step(src=missed, dst=row, kind=WW, key=min(both))
+                        yield Case(((source, missed), (missed, row)), (miss, overwrote))
+
+    def _source(self, m: int, row: int) -> int | None:
+        """Return the other transaction whose write the read ``m`` saw, or None if there is none.
+
+        The initial state counts as a transaction, numbered as in ``Accesses``.
+        """
+        writes = self._inferred.writes
+        for version in reversed(self._words.seen_by(m)):
+            if writes.repeated[version] or writes.writer[version] < 0:
+                return None
+            if (writer := int(writes.txn_of[writes.writer[version]])) != row:
+                return writer
+            if not self._lists:
+                return None
+        return self._accesses.txns - 1
+
+    def _keys_written(self, row: int) -> set[int]:
+        accesses = self._accesses
+        own = accesses.write[accesses.write_from[row] : accesses.write_from[row + 1]]
+        return set(accesses.key[own].tolist())
+
+    def _guesses(self, cycle: Sequence[Step], rank: Int64s) -> tuple[Pair, ...]:
+        """Return pairs of writers such that the cycle arises in every order that has them all."""
+        accesses = self._accesses
+        pairs: list[Pair] = []
+        run: Step | None = None
+        for step in cycle:
+            if run and step.kind == WW and step.key == run.key and step.dst != run.src:
+                # The writes that the cycle only passes, on its way to a later one, do not matter.
+                pairs[-1] = pairs[-1][0], step.dst
+                continue
+            first = step.src
+            if step.kind == RW:
+                read = accesses.read[slice(*accesses.read_from[step.src : step.src + 2])]
+                sources = accesses.writer[read[accesses.key[read] == step.key]].tolist()
+                first = min(sources, key=rank.__getitem__, default=step.dst)
+            run = step if step.kind != WR and rank[first] < rank[step.dst] else None
+            pairs += [(first, step.dst)] if run else []
+        return tuple(pairs)
