@@ -236,8 +236,8 @@ def test_an_answer_with_two_meanings_is_refused(asked: str, calls: str, tmp_path
     assert verdict_of(path, asked) == "refused"
 
 
-PUT = ("put", {"Value": "a"}, {})
-GET = ("get", {}, {"Value": "a"})
+PUT: Call = ("put", {"Value": "a"}, {})
+GET: Call = ("get", {}, {"Value": "a"})
 ADD = ("add", {"Value": 1}, {"Ok": True})
 
 
@@ -275,3 +275,12 @@ def test_op_codes_are_renamed_before_they_are_read(rename: dict[str, str], tmp_p
         calls = [(0, {"Value": "a"}, {"Value": ""}), (1, {"Value": ""}, {"Value": seen})]
         path.write_text(json.dumps(porcupines(calls)))
         assert verdict_of(path, "kv", **rename) == expected
+
+
+@pytest.mark.parametrize(("expected", "old"), [("valid", -1), ("invalid", 599)])
+def test_a_refused_cas_counts_in_a_long_history(expected: str, old: int, tmp_path: Path) -> None:
+    """Long histories go to the algorithms for registers, which cannot judge such an answer."""
+    calls: list[Call] = [("put", {"Value": value}, {}) for value in range(600)]
+    calls += [("cas", {"Old": old, "New": 0}, False), ("get", {}, 599)]
+    (path := tmp_path / "operations.json").write_text(json.dumps(porcupines(calls)))
+    assert verdict_of(path, "cas-register") == expected
