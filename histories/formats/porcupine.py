@@ -50,7 +50,7 @@ _LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
 _TAKES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
 
 _OPS: Final = ("op", "f", "kind", "type", "method")
-_VALUES: Final = ("value", "v", "val", "arg", "arg1")
+_VALUES: Final = ("value", "v", "val", "arg", "arg1", "values", "element", "result")
 _EXPECTED: Final = ("expected", "old", "oldvalue", "from", "arg1")
 _NEW: Final = ("new", "newvalue", "replacement", "to", "arg2", "value")
 _PREVIOUS: Final = ("previous", "prev", "old", "oldvalue", "prevvalue", "previousvalue")
@@ -103,7 +103,13 @@ def operations_of(
             )
         f = _function(op, renamed)
         key, given, error = asked.take("key", "k"), _argument(f, asked), _error_in(told)
+        says_nothing = not error and not told.has(*_VALUES, *_PRESENCE)
         answer = _answer(f, told)
+        if says_nothing and (f in READS or f in _TAKES) and any(told.rest("Output")):
+            # To go on would take the answer as "nothing was there".
+            raise Strange("has no field Value with the answer of this call", number, "Output")
+        if given is None and f in _WRITES and any(asked.rest("Input")):
+            raise Strange("has no field Value with the value to write", number, "Input")
         if op == 3 and f == "append" and isinstance(answer, str):
             answer = {PREVIOUS: answer}
         others = (name for name, item in fields.items() if name not in _USUAL and item is not None)

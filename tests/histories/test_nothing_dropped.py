@@ -166,6 +166,14 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
         ("register", 'write [1 5] -> nil; write ["1" 6] -> nil; read [1 nil] -> [1 _]', "5", "6"),
         ("register", "write [7 1] -> nil; read 7 -> 1; delete 7 -> 7; read 7 -> _", "nil", "1"),
         ("register", "write 1 -> 1; read nil -> 1; delete nil -> _", "true", "false"),
+        ("register", "read nil -> :not-found; write 1 -> 1; read nil -> _", "1", ":not-found"),
+        (
+            "key-value-store",
+            "txn [[:w 1 5] [:r 1]] -> [[:w 1 5] [:r 1 5]]; txn [[:delete 1]] -> nil;"
+            " txn [[:r 1]] -> [[:r 1 _]]",
+            "nil",
+            "5",
+        ),
         ("cas-register", "write 1 -> 1; cas [_ 3] -> false; read nil -> 1", "2", "1"),
         ("cas-register sequential", "write 1 -> 1; cas [_ 3] -> false; read nil -> 1", "2", "1"),
         ("cas-register", "write [:a 1] -> nil; cas [:a _ 3] -> [:a false]", "2", "1"),
@@ -266,6 +274,12 @@ def test_an_output_of_porcupine_decides(  # noqa: PLR0917  One for each column.
     for expected, output in (("valid", valid), ("invalid", invalid)):
         path.write_text(json.dumps(porcupines([*before, (*call, output)])))
         assert verdict_of(path, asked) == expected
+
+
+@pytest.mark.parametrize("call", [("get", {}, {"Data": "a"}), ("put", {"Data": "a"}, {})])
+def test_a_value_under_an_unknown_name_is_not_taken_as_nil(call: Call, tmp_path: Path) -> None:
+    (path := tmp_path / "operations.json").write_text(json.dumps(porcupines([PUT, GET, call])))
+    assert verdict_of(path, "register") == "refused"
 
 
 @pytest.mark.parametrize("rename", [{"0": "put", "1": "get"}, {"get": "put", "put": "get"}])

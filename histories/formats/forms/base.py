@@ -191,7 +191,7 @@ def is_status(told: Data) -> bool:
 def is_same(left: Data, right: Data) -> bool:
     """Return whether two values are equal and of the same type; sets have no order."""
     if isinstance(left, list | dict):
-        return in_edn(left) == in_edn(right)
+        return left is right or in_edn(left) == in_edn(right)
     return type(left) is type(right) and left == right
 
 

@@ -31,6 +31,7 @@ WAS_THERE: Final = LeftOut("answers that a delete found its key, of which the or
 PREVIOUS: Final = "previous"
 """The answer ``{:previous 3}`` says that the object held 3 just before the call."""
 
+_NOT_FOUND: Final = "not-found"
 _READS: Final = (*READS, "read-init")
 _WRITES: Final = ("write", "put", "set")
 _SWAPS: Final = ("swap", "get-and-set", "getset")
@@ -126,6 +127,9 @@ class Registers(Objects):
 
     def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
         if isinstance(call, Read):
+            said = entry.error if told is None else scalar(told)
+            if said == _NOT_FOUND and (call.key, said) not in self.written:
+                return answered_with(call, None)
             is_blank = told is None and not self.nil_is_absent
             return (NIL,) if is_blank else answered_with(call, scalar(told))
         if isinstance(told, dict) and list(told) == [PREVIOUS] and not is_same(told, given):

@@ -154,6 +154,9 @@ class Transactions:
                 return Append(name(key), scalar(element))
             case ["w" | "write", key, value] if "write" in self.writes:
                 return Write(name(key), scalar(value))
+            case ["delete", key] | ["delete", key, None] if self == ANY_STORE:
+                # Only a model can take this: to the checker of transactions, nil is the beginning.
+                return Write(name(key), None)
             case _:
                 known = " or ".join(_SPELLED[write] for write in ("read", *self.writes))
                 raise Unreadable(f"{in_edn(step)[:60]} is not a possible step; use {known}", entry)
