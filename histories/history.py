@@ -6,6 +6,7 @@ take longer than the whole check.
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -23,7 +24,8 @@ from hearsay.histories.call import (
     observes,
 )
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, first_of_each_function
+from hearsay.histories.op import FOREVER, Nanos, Op, ProcessId, changed, first_of_each_function
+from hearsay.histories.time_units import guess_unit, in_nanoseconds
 
 if TYPE_CHECKING:
     from hearsay.histories.columns import Columns, Int64s
@@ -83,6 +85,9 @@ class History:
     keep their original indices and order, so that they can be looked up in the whole run. Apart
     from the indices, both obey the invariants that ``Op`` lists.
 
+    If any time is a float, such as one from ``time.monotonic()``, all are converted to nanoseconds:
+    from seconds, unless their size shows another unit. Infinity stands for ``FOREVER``.
+
     Build a whole run with ``of``, which checks these invariants; the constructor does not.
 
     ``ops`` is a tuple, except for a large journal: that is read into a ``LazyOps``, which stores
@@ -99,6 +104,10 @@ class History:
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial: InitialState = InitialState()
+
+    def __post_init__(self) -> None:
+        if isinstance(self.ops, tuple):
+            object.__setattr__(self, "ops", _with_whole_times(self.ops))
 
     @classmethod
     def of(cls, ops: Iterable[Op], faults: Iterable[FaultWindow] = ()) -> History:
@@ -183,6 +192,25 @@ class History:
         from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         return to_columns(self.ops)
+
+
+def _with_whole_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
+    """Return ``ops`` with times in whole nanoseconds; arrays would cut fractions off.
+
+    Raises:
+        MalformedHistory: A time is not a finite number.
+    """
+    if not any(isinstance(op.invoked, float) or isinstance(op.completed, float) for op in ops):
+        return ops
+    for op in ops:
+        if not -math.inf < op.invoked < FOREVER or not op.completed >= op.invoked:
+            raise _broken(op, "completed", f"is {op.completed}, but the op began at {op.invoked}")
+    times = [time for op in ops for time in (op.invoked, op.completed) if time < FOREVER]
+    whole = dict(zip(times, in_nanoseconds(times, guess_unit(times) or "s"), strict=True))
+    return tuple(
+        changed(op, invoked=whole[op.invoked], completed=whole.get(op.completed, FOREVER))
+        for op in ops
+    )
 
 
 def _require_laws(ops: Sequence[Op]) -> None:

@@ -9,7 +9,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.histories.call import Call, Ok, Outcome, Txn, functions_of
-from hearsay.histories.errors import MalformedHistory
 
 Nanos = NewType("Nanos", int)
 """Nanoseconds since the start of the run, on one monotonic clock."""
@@ -25,7 +24,7 @@ FOREVER: Final = Nanos(2**63 - 1)
 class Op(Struct, frozen=True, kw_only=True, gc=False):
     """One call by one process (Herlihy & Wing 1990, section 2).
 
-    1. ``invoked <= completed``; both are integers, and the interval is closed at both ends.
+    1. ``invoked <= completed``; the interval is closed at both ends.
     2. ``completed == FOREVER`` exactly when ``outcome`` is ``Indeterminate``;
        the process is then retired and never calls again.
     3. A process has at most one op in flight.
@@ -51,16 +50,6 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     def session(self) -> ProcessId:
         """Return the process whose earlier operations precede this one."""
         return self.process if self.left_by is None else self.left_by
-
-    def __post_init__(self) -> None:
-        # Arrays would cut fractions off, and a verdict would depend on whether a checker uses them.
-        if type(self.invoked) is not int or type(self.completed) is not int:
-            for field, time in (("invoked", self.invoked), ("completed", self.completed)):
-                if not hasattr(time, "__index__"):  # Integers of numpy will do.
-                    problem = f"{field} is {time!r}, but times are whole numbers of nanoseconds"
-                    raise MalformedHistory(
-                        f"op {self.index}: {problem}", field=field, op=self.index
-                    )
 
 
 def answer_of(op: Op) -> Ok | None:

@@ -8,6 +8,7 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
 from hearsay.harness.cli.terminal import Terminal
 from hearsay.harness.cli.waiting import EXPLAINING
+from hearsay.histories.formats.source import sources_of
 
 
 class ProgressBar:
@@ -21,7 +22,8 @@ class ProgressBar:
             console=Terminal(stderr=True),
             transient=True,
         )
-        self._task = self.progress.add_task(f"reading {path.name}", total=path.stat().st_size)
+        size = sum(source.size() for source in sources_of(path))
+        self._task = self.progress.add_task(f"reading {path.name}", total=size)
 
     def read(self, size: int) -> None:
         """Advance the bar by ``size`` bytes."""

@@ -81,6 +81,13 @@ FormatOption = Annotated[
         autocompletion=one_of("histories.formats.read:FORMATS"),
     ),
 ]
+TimeUnitOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Unit of the times in the file: s, ms, us or ns; guessed by default.",
+        autocompletion=one_of("histories.time_units:UNITS"),
+    ),
+]
 WorkloadOption = Annotated[
     str | None,
     typer.Option(

@@ -44,7 +44,7 @@ def write_file_report(
         "format": reading.format,
         "judged by": judged_by,
         **{f"left out: {reason}": count for reason, count in reading.left_out},
-        **({"times": reading.times} if reading.times else {}),
+        **({"notes": " ".join(reading.notes)} if reading.notes else {}),
     }
     page = render(
         ReportData(
@@ -59,7 +59,7 @@ def write_file_report(
             is_timed=reading.timed and clock_for(history.ops[-1:]) is not event_number,
         )
     )
-    report = file.with_name(f"{file.name}.report.html")
+    report = file.parent / f"{file.name}.report.html"
     with writing(report, ReportError):
         replace_file(report, page.encode("utf-8", "xmlcharrefreplace"))
     return report

@@ -113,11 +113,10 @@ def _next(
     if place == BEGINNING and (first := _BRACKET.match(whole)):
         closing = _CLOSING[first[1]]
         whole = whole[: first.end() - 1] + " " + whole[first.end() :]
-    if is_last and closing:
-        content = whole.rstrip(_BLANK)
-        if content.endswith(closing):
-            whole = content[:-1]
-            closing = ""
+    if closing and (content := whole.rstrip(_BLANK)).endswith(closing):
+        # Only the end of the file shows whether this bracket closes the list or one of its values.
+        whole = content[:-1]
+        closing = "" if is_last else closing
     likely_end = len(whole) if is_last else _likely_end(whole)
     found, end = _whole_values(whole, likely_end, read)
     if is_last:

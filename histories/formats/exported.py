@@ -196,6 +196,6 @@ def _decoded(text: Data, kind: type[_Decoded], number: int, field: str) -> _Deco
 
 
 def _time(entry: HistoryEntry) -> Nanos:
-    if entry.time is None:
-        raise Unreadable("the entry has no time", entry, "time")
+    if not isinstance(entry.time, int):
+        raise Unreadable("must be a whole number of nanoseconds", entry, "time")
     return Nanos(entry.time)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass, field
+from itertools import chain
 from typing import Final
 
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.formats import isolation, porcupine
+from hearsay.histories.formats import dbcop, isolation, porcupine
 from hearsay.histories.formats.documents import Documents
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.exported import events_in
@@ -23,28 +25,49 @@ from hearsay.histories.history import History
 from hearsay.histories.pairing import pair
 
 _LOGS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
-_WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page")
+_WITHOUT_ORDER: Final = ("porcupine-json", "porcupine-page", "etcd-report")
 """Formats with one record per whole call; only timestamps, not file order, show what came first."""
 
 
+@dataclass(slots=True)
+class _Parsed:
+    """The entries of a file, what was left out of them, and sentences about how they were read."""
+
+    entries: list[HistoryEntry] = field(default_factory=list)
+    nemesis: Sequence[HistoryEntry] = ()
+    left_out: Counter[str] = field(default_factory=Counter)
+    notes: list[str] = field(default_factory=list)
+
+
 def read_foreign(
-    source: TextFile, format_: str, form: Form, renamed: Mapping[str, str], progress: Progress
+    sources: Sequence[TextFile],
+    format_: str,
+    form: Form,
+    *,
+    renamed: Mapping[str, str],
+    time_unit: str | None,
+    progress: Progress,
 ) -> Assembled:
     """Read a history in any format of ``read.FORMATS`` that is not our own.
+
+    ``sources`` is one file, or the files of all clients in a report of etcd.
 
     Raises:
         UnreadableHistory, MalformedHistory: See ``read.read_history``.
     """
-    jepsen = Jepsen(renamed)
-    usual = UsualOnLists if form == LISTS and not renamed else None
-    with _placed(source, format_):
-        return assemble(
-            _entries(Documents(source, usual), format_, jepsen, progress),
+    with _placed(sources, format_):
+        parsed = _parse(sources, format_, form, renamed, progress)
+        made = assemble(
+            parsed.entries,
             form,
-            nemesis=jepsen.in_one_unit(jepsen.nemesis),
+            nemesis=parsed.nemesis,
             nil_is_absent=format_.startswith("porcupine"),
             in_order=format_ not in _WITHOUT_ORDER,
+            time_unit=time_unit or ("ns" if format_ == "etcd-report" else None),
         )
+    return made._replace(
+        left_out=(*parsed.left_out.items(), *made.left_out), notes=(*parsed.notes, *made.notes)
+    )
 
 
 def read_export(
@@ -56,45 +79,67 @@ def read_export(
         UnreadableHistory, MalformedHistory: See ``read.read_history``.
     """
     left_out = Counter[str]()
-    with _placed(source, "jepsen-edn"):
+    with _placed([source], "jepsen-edn"):
         events = events_in(Documents(source).maps(progress), form, Jepsen(renamed), left_out)
     history = pair(events.values(), file=str(source.path), lines=(at + 1 for at in events))
     return history, tuple(events.values()), tuple(left_out.items())
 
 
 @contextmanager
-def _placed(source: TextFile, format_: str) -> Iterator[None]:
+def _placed(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
     """Turn an error about a record into a ``MalformedHistory`` with its line and column."""
     try:
         yield
     except Strange as strange:
-        place = _place(source, format_, strange.number, strange.field)
+        source, place = _place(sources, format_, strange.number, strange.field)
         raise source.broken(strange.problem, place, strange.field or None) from strange
     except Unreadable as error:
-        place = _place(source, format_, error.entry.number, error.field)
+        source, place = _place(sources, format_, error.entry.number, error.field)
         raise source.broken(error.problem, place, error.field) from error
     except RecursionError as error:
-        raise Documents(source).too_deep() from error
+        raise Documents(sources[0]).too_deep() from error
 
 
-def _entries(
-    documents: Documents, format_: str, jepsen: Jepsen, progress: Progress
-) -> list[HistoryEntry]:
-    """Parse a file, and return its clients' entries.  A malformed record raises ``Strange``."""
-    source = documents.source
+def _parse(
+    sources: Sequence[TextFile],
+    format_: str,
+    form: Form,
+    renamed: Mapping[str, str],
+    progress: Progress,
+) -> _Parsed:
+    """Parse the files of a history.  A malformed record raises ``Strange``."""
+    source, parsed = sources[0], _Parsed()
     match format_:
         case "porcupine-json":
             maps = Documents(source).maps(progress)
-            return porcupine.entries_of(porcupine.operations_of(maps, jepsen.renamed))
+            parsed.entries = porcupine.entries_of(porcupine.operations_of(maps, renamed))
         case "porcupine-page":
-            return porcupine.entries_of(_shown(source, jepsen.renamed, progress))
+            parsed.entries = porcupine.entries_of(_shown(source, renamed, progress))
+        case "etcd-report":
+            from hearsay.histories.formats import etcd  # noqa: PLC0415  Few files need its types.
+
+            records = chain.from_iterable(Documents(each).maps(progress) for each in sources)
+            parsed.entries = etcd.entries_of((record for _, record in records), parsed.left_out)
+            parsed.notes += etcd.notes_on([each.path for each in sources])
+        case "dbcop-json":
+            parsed.entries = dbcop.entries_of(Documents(source).maps(progress), parsed.left_out)
         case "isolation-text":
-            return isolation.entries_of(source.lines(progress))
-        case _ if format_ in _LOGS:
-            maps = _log(source, format_).maps(progress)
+            parsed.entries = isolation.entries_of(source.lines(progress))
         case _:
-            maps = documents.maps(progress)
-    return numbered(jepsen.in_one_unit(list(jepsen.entries(maps))))
+            usual = UsualOnLists if form == LISTS and not renamed else None
+            file = _log(source, format_) if format_ in _LOGS else Documents(source, usual)
+            jepsen = Jepsen(renamed)
+            parsed.entries = numbered(list(jepsen.entries(file.maps(progress))))
+            parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
+            if isinstance(file, LogFile) and file.continued:
+                parsed.left_out["lines after the first line of an error"] = len(file.continued)
+    if format_.startswith("porcupine") and any(
+        entry.error == porcupine.NEVER_RETURNED for entry in parsed.entries
+    ):
+        parsed.notes.append(
+            "Calls that never return have an unknown outcome, whatever their Output."
+        )
+    return parsed
 
 
 def _log(source: TextFile, format_: str) -> LogFile:
@@ -116,10 +161,19 @@ def _shown(
     raise Strange("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
 
 
-def _place(source: TextFile, format_: str, number: int, field: str) -> Place:
-    """Return the line and column of ``field`` in the file's entry with the index ``number``."""
+def _place(
+    sources: Sequence[TextFile], format_: str, number: int, name: str
+) -> tuple[TextFile, Place]:
+    """Return the file, line and column of a field of the entry with the index ``number``."""
+    for source in sources[:-1]:
+        count = sum(1 for _ in Documents(source).maps())
+        if number < count:
+            break
+        number -= count
+    else:
+        source = sources[-1]
     if format_ in _LOGS:
-        return _log(source, format_).place_of(number, field)
+        return source, _log(source, format_).place_of(number, name)
     if format_ in {"porcupine-page", "isolation-text"}:
-        return Place(number + 1, 1)
-    return Documents(source).place_of(number, field)
+        return source, Place(number + 1, 1)
+    return source, Documents(source).place_of(number, name)

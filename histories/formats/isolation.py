@@ -10,8 +10,8 @@ holds 0 at first. The format has no times, only the order within each session.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
 
 from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.jepsen import Strange
@@ -22,15 +22,22 @@ _STEP: Final = re.compile(
 _ABORTED: Final = "-1"
 
 
+class Transaction(NamedTuple):
+    """A transaction without times.  ``number`` is its entry's; a step is [f, key, value]."""
+
+    number: int
+    session: int
+    is_committed: bool
+    steps: list[list[Data]]
+
+
 def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
     """Group the lines by transaction, and return one completion entry for each transaction.
 
     Each line must be one read or write, such as ``r(key,value,session,transaction)``. Any other
     line that is not blank raises ``Strange``.
     """
-    transactions: dict[tuple[str, ...], list[list[Data]]] = {}
-    first_lines: dict[tuple[str, ...], int] = {}
-    written: set[tuple[int, int]] = set()
+    transactions: dict[tuple[str, ...], Transaction] = {}
     for number, line in enumerate(lines):
         if not line.strip():
             continue
@@ -40,23 +47,28 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
         f, key, value = step[1], int(step[2]), int(step[3])
         # Nothing tells which aborted steps belong together, so each becomes its own transaction.
         name = (*step.groups()[3:], str(number) if step[5] == _ABORTED else "")
-        first_lines.setdefault(name, number)
-        transactions.setdefault(name, []).append([f, key, value])
-        if f == "w":
-            written.add((key, value))
+        begun = Transaction(number, int(step[4]), step[5] != _ABORTED, [])
+        transactions.setdefault(name, begun).steps.append([f, key, value])
+    return completions(list(transactions.values()))
+
+
+def completions(transactions: Sequence[Transaction]) -> list[HistoryEntry]:
+    """Return one completion entry for each transaction.
+
+    A read of 0 becomes a read of nil if nobody wrote that 0: it is the initial value.
+    """
+    steps = (step for each in transactions for step in each.steps)
+    zeroed = {repr(key) for f, key, value in steps if f == "w" and value == 0}
     return [
         HistoryEntry(
-            number=first_lines[name],
-            process=int(name[0]),
-            type="fail" if name[1] == _ABORTED else "ok",
+            number=each.number,
+            process=each.session,
+            type="ok" if each.is_committed else "fail",
             f="txn",
-            value=[_with_nil(step, written) for step in steps],
+            value=[
+                [f, key, None if value == 0 and repr(key) not in zeroed else value]
+                for f, key, value in each.steps
+            ],
         )
-        for name, steps in transactions.items()
+        for each in transactions
     ]
-
-
-def _with_nil(step: list[Data], written: set[tuple[int, int]]) -> list[Data]:
-    """Turn a read of 0 into a read of nil if nobody wrote that 0: it is the initial value."""
-    f, key, value = step
-    return [f, key, None] if f == "r" and value == 0 and (key, 0) not in written else step

@@ -8,7 +8,6 @@ The maps are EDN or JSON:
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -21,6 +20,7 @@ from hearsay.histories.formats.forms.base import in_words
 
 NEMESIS: Final = "nemesis"
 TYPES: Final = ("invoke", "ok", "fail", "info")
+NO_PROCESS: Final = "Entries without a process are read as calls of one client each."
 
 
 class Strange(Exception):
@@ -42,13 +42,15 @@ class Jepsen:
         clients: A temporary, negative process number for each client that has only a name. The
             function ``numbered`` assigns real ones once the whole file is read.
         nemesis: The entries of the nemesis that were read so far.
-        fractional: The numbers of the entries with a fractional time, which is taken as seconds.
+        nameless: The invocations without a process that have no completion yet, by their index.
+        notes: Sentences about how the entries were read.
     """
 
     renamed: Mapping[str, str]
     clients: dict[str, int] = field(default_factory=dict)
     nemesis: list[HistoryEntry] = field(default_factory=list)
-    fractional: set[int] = field(default_factory=set)
+    nameless: dict[int, Mapping[Data, Data]] = field(default_factory=dict)
+    notes: set[str] = field(default_factory=set)
 
     def entries(self, maps: Iterable[tuple[int, Data]]) -> Iterator[HistoryEntry]:
         """Yield the entries of clients; collect those of the nemesis in ``self.nemesis``.
@@ -71,8 +73,6 @@ class Jepsen:
                 )
             get = entry.get
             process, kind, f, time, key = map(get, _FIELDS)
-            if type(time) is float and time % 1 > 0:
-                self.fractional.add(number)
             if type(process) is not int or not 0 <= process <= PROCESS_MAX:
                 if process == NEMESIS:
                     self.nemesis.append(_by_nemesis(number, entry))
@@ -91,25 +91,10 @@ class Jepsen:
                 value=get("value"),
                 key=key,
                 error=in_words(entry["error"]) if "error" in entry else "",
-                time=time if type(time) is int else _nanoseconds(time),
+                time=time,
                 final=get("final?") is True,
                 unused=() if _ORDINARY.issuperset(entry) else _unused(entry),
             )
-
-    def in_one_unit(self, entries: list[HistoryEntry]) -> list[HistoryEntry]:
-        """Return ``entries`` with all times in nanoseconds.
-
-        A time with a fraction is taken as seconds, and was converted when it was read. If the file
-        has any such time, its whole-number times are seconds too, and are converted here.
-        """
-        if not self.fractional:
-            return entries
-        return [
-            entry
-            if entry.time is None or entry.number in self.fractional
-            else replace(entry, time=entry.time * 10**9)
-            for entry in entries
-        ]
 
     def _client(self, entry: Mapping[Data, Data], number: int) -> int:
         """Return a process number for an entry whose ``process`` is not a plain integer.
@@ -124,18 +109,51 @@ class Jepsen:
                 return name
             case str() if _DIGITS.fullmatch(name) and int(name) <= PROCESS_MAX:
                 return int(name)
-            case None if entry.get("type") == "invoke":
-                raise Strange("the entry has no process", number, "process")
             case None:
-                name = f"\0{number}"  # Each entry without a process gets a client of its own.
+                self.notes.add(NO_PROCESS)
+                name = f"\0{self._call_of(entry, number)}"
             case _:
                 pass
         return self.clients.setdefault(str(name), -1 - len(self.clients))
 
+    def _call_of(self, entry: Mapping[Data, Data], number: int) -> int:
+        """Return the index of the entry that began the call of an entry without a process.
+
+        Raises:
+            Strange: The entry is a completion, and several calls in progress fit it.
+        """
+        if entry.get("type") == "invoke":
+            self.nameless[number] = entry
+            return number
+        fitting = list(self.nameless)
+        if len(fitting) > 1:
+            fitting = [at for at in fitting if _completes(entry, self.nameless[at])]
+        if self.nameless and len(fitting) != 1:
+            problem = f"the entry has no process, and {len(self.nameless)} calls are in progress"
+            raise Strange(f"{problem}: it is not clear which one it completes", number, "process")
+        if not fitting:
+            return number
+        del self.nameless[fitting[0]]
+        return fitting[0]
+
+
+def _completes(told: Mapping[Data, Data], asked: Mapping[Data, Data]) -> bool:
+    """Return whether the completion ``told`` may belong to the invocation ``asked``."""
+    return all(
+        told.get(name) is None or _fills_in(told[name], asked.get(name))
+        for name in ("f", "key", "value")
+    )
+
+
+def _fills_in(told: Data, asked: Data) -> bool:
+    """Return whether ``told`` equals ``asked`` wherever that is not nil."""
+    if isinstance(told, list) and isinstance(asked, list):
+        return len(told) == len(asked) and all(map(_fills_in, told, asked))
+    return asked is None or told == asked
+
 
 def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
     """Convert a nemesis record to an entry.  It is not validated: no verdict depends on it."""
-    time = entry.get("time")
     return HistoryEntry(
         number=number,
         process=-1,
@@ -143,7 +161,7 @@ def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
         f=in_words(entry.get("f")),
         value=entry.get("value"),
         error=in_words(entry.get("error")),
-        time=time if type(time) is int else _nanoseconds(time),
+        time=entry.get("time"),
     )
 
 
@@ -157,16 +175,6 @@ _ORDINARY: Final = frozenset(
 
 def _unused(entry: Mapping[Data, Data]) -> tuple[str, ...]:
     return tuple(str(name) for name in entry if name not in _ORDINARY)
-
-
-def _nanoseconds(time: Data) -> int | None:
-    """Convert a float time to nanoseconds; return ``None`` if it is not a finite float.
-
-    A time with a fraction (1.5) is assumed to be in seconds, a whole one (2.0) in nanoseconds.
-    """
-    if not isinstance(time, float) or not math.isfinite(time):
-        return None
-    return int(time) if time.is_integer() else round(time * 1e9)
 
 
 def numbered(entries: list[HistoryEntry]) -> list[HistoryEntry]:

@@ -5,16 +5,15 @@
     INFO  jepsen.util - 0	:invoke	:read	nil
 
 The first line is from ``history.txt``.  The second is from ``jepsen.log``, where many other lines
-appear between the entries.  The third is from the logs of an etcd test that Porcupine is tested
-with.
+appear between the entries; newer versions of Jepsen name the logger ``jepsen.print``.  The third is
+from the logs of an etcd test that Porcupine is tested with.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, cast
 
@@ -22,13 +21,16 @@ from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.jepsen import NEMESIS
 from hearsay.histories.formats.source import Place, Progress, TextFile
 from hearsay.histories.formats.syntax.edn import values
+from hearsay.histories.op import SECOND
+from hearsay.histories.time_units import parse_date
 
-_LOGGED: Final = r"\s*(?P<head>.*?\bjepsen\.util\b[\s:-]*)"
+_LOGGED: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
 _ENTRY: Final = (
     r"(?P<process>:?[\w.-]+)[\t ]+:(?P<type>invoke|ok|fail|info)[\t ]+"
     r"(?P<f>:\S+|nil)(?:[\t ]+(?P<value>[^\t]*)(?:\t(?P<error>.*))?)?\s*"
 )
-_CLOCK: Final = re.compile(r"(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)[,.](\d{3})")
+_CLOCK: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
+_BROKEN_ENTRY: Final = re.compile(r"\s*:?[\w.-]+\t:\w+\t")
 _BATCH: Final = 4096
 
 
@@ -39,11 +41,13 @@ class LogFile:
     Attributes:
         logged: True if each line begins with a logger's prefix, such as level and timestamp.
         mixed: True if other lines appear between entries.
+        continued: The index of each line read so far that continues the error of an entry.
     """
 
     source: TextFile
     logged: bool = False
     mixed: bool = False
+    continued: list[int] = field(default_factory=list)
 
     def maps(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
         """Yield each entry as a map, with the index of its line.
@@ -52,12 +56,9 @@ class LogFile:
             MalformedHistory: A line is not an entry.
             UnreadableHistory: The file cannot be opened or read.
         """
-        lines = enumerate(self.source.lines(progress))
+        lines = self._entries(progress)
         latest = 0
-        while batch := list(islice(lines, _BATCH)):
-            found = [
-                (number, parts) for number, line in batch if (parts := self._parts(number, line))
-            ]
+        while found := list(islice(lines, _BATCH)):
             told = self._values(found)
             for (number, parts), said in zip(found, told, strict=True):
                 entry: dict[Data, Data] = {
@@ -67,37 +68,45 @@ class LogFile:
                     "value": parts["value"] if _is_nemesis(parts) else said[0] if said else None,
                     "error": _error(parts, said),
                 }
-                if self.logged and (clock := _CLOCK.search(parts["head"])):
-                    # Many lines are written within a millisecond; their order must not be lost.
-                    latest = max(_nanoseconds(clock), latest + 1)
-                    entry["time"] = latest
+                clock = self.logged and _CLOCK.search(parts["head"])
+                if clock and (now := parse_date(clock[0])) is not None:
+                    # Threads read the clock before their turn to write, so the order of lines
+                    # counts. A step back by a second or more is where another log begins.
+                    latest = entry["time"] = now if now <= latest - SECOND else max(now, latest)
                 yield number, entry
 
-    def place_of(self, number: int, field: str) -> Place:
-        """Return where ``field`` starts in entry ``number``; if absent, where the entry starts."""
+    def place_of(self, number: int, name: str) -> Place:
+        """Return where a field starts in entry ``number``; if absent, where the entry starts."""
         line = next(islice(self.source.lines(), number, None))
         parts = self._pattern.fullmatch(line)
         assert parts is not None, "the line no longer parses: has the file changed?"
-        known = field in parts.groupdict() and parts[field] is not None
-        return Place(number + 1, parts.start(field if known else "process") + 1)
+        known = name in parts.groupdict() and parts[name] is not None
+        return Place(number + 1, parts.start(name if known else "process") + 1)
 
     @property
     def _pattern(self) -> re.Pattern[str]:
         return re.compile((_LOGGED if self.logged else r"\s*") + _ENTRY)
 
-    def _parts(self, number: int, line: str) -> re.Match[str] | None:
-        """Split a line into the fields of an entry; return ``None`` for a line to skip.
+    def _entries(self, progress: Progress) -> Iterator[tuple[int, re.Match[str]]]:
+        """Yield the index and the fields of each line that is an entry.
 
-        A line that is neither an entry nor blank raises ``MalformedHistory``, unless
-        ``self.mixed``.
+        Jepsen prints errors as they are, with their line breaks. Any other line that is not blank
+        raises ``MalformedHistory``, unless ``self.mixed``.
         """
-        parts = self._pattern.fullmatch(line)
-        if parts is None and line.strip() and not self.mixed:
-            raise self.source.broken(
-                "must have the form 'process :type :f value', as in a Jepsen log",
-                Place(number + 1, 1),
-            )
-        return parts
+        pattern, may_go_on = self._pattern, False
+        for number, line in enumerate(self.source.lines(progress)):
+            if parts := pattern.fullmatch(line):
+                may_go_on = parts["error"] is not None or _is_nemesis(parts)
+                yield number, parts
+            elif self.mixed or not line.strip():
+                continue
+            elif may_go_on and not _BROKEN_ENTRY.match(line):
+                self.continued.append(number)
+            else:
+                raise self.source.broken(
+                    "must have the form 'process :type :f value', as in a Jepsen log",
+                    Place(number + 1, 1),
+                )
 
     def _values(self, found: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
         """Parse the EDN after the function name in each line: a value, and perhaps an error."""
@@ -127,8 +136,3 @@ def _error(parts: re.Match[str], said: list[Data]) -> Data:
     if parts["error"]:
         return parts["error"]
     return said[-1] if said and parts["type"] in {"fail", "info"} else None
-
-
-def _nanoseconds(clock: re.Match[str]) -> int:
-    moment = datetime.fromisoformat(f"{clock[1]}T{clock[2]}").replace(tzinfo=UTC)
-    return int(moment.timestamp()) * 10**9 + int(clock[3]) * 10**6

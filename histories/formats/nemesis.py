@@ -105,11 +105,7 @@ def _moments(
     numbers = [entry.number for entry in clients]
     for entry in nemesis:
         place = min(bisect_left(numbers, entry.number), len(clients) - 1)
-        next_to_it = clients[place]
-        later = 0
-        if times.measured and entry.time is not None and next_to_it.time is not None:
-            later = entry.time - next_to_it.time
-        yield Nanos(max(times.of[place] + later, 0))
+        yield Nanos(max(times.of[place] + times.elapsed(clients[place], entry), 0))
 
 
 def _window(fault: _Fault, latest: Nanos) -> FaultWindow:

@@ -25,8 +25,9 @@ class Assembled(NamedTuple):
 
     history: History
     left_out: tuple[tuple[str, int], ...]
-    times: str
+    notes: tuple[str, ...]
     timed: bool
+    time_unit: str | None
 
 
 def assemble(
@@ -36,6 +37,7 @@ def assemble(
     nemesis: Sequence[HistoryEntry] = (),
     nil_is_absent: bool = False,
     in_order: bool = True,
+    time_unit: str | None = None,
 ) -> Assembled:
     """Pair invocations with completions, and return the resulting history.
 
@@ -49,24 +51,27 @@ def assemble(
         nemesis: The entries of the nemesis, which become faults.
         nil_is_absent: See ``Form.suited_to``.
         in_order: True if the entries are roughly in the order in which they happened.
+        time_unit: The unit of the entries' times; see ``times_of``.
 
     Raises:
         Unreadable: The entries of a process are out of order, or an entry does not fit the form.
     """
-    times = times_of(entries, in_order=in_order)
+    are_invoked = not entries or any(entry.type == "invoke" for entry in entries)
+    times = times_of(entries, in_order=in_order and are_invoked, unit=time_unit)
     left_out = _unknown_fields(entries)
-    note = times.note
-    if not entries or any(entry.type == "invoke" for entry in entries):
+    notes = times.notes
+    if are_invoked:
         spans = _calls(entries, times.of, left_out)
     else:
         spans = _lone_completions(entries, times)
-        note = note if times.measured else NO_ORDER
+        notes = notes if times.measured else (NO_ORDER,)
     spans.sort()
     suited = form.suited_to(entries, nil_is_absent=nil_is_absent)
     free = max((entry.process for entry in entries), default=0) + 1
     ops = tuple(_operations(spans, suited, free, left_out))
     faults = faults_of(nemesis, entries, times)
-    return Assembled(History(ops, faults), tuple(left_out.items()), note, times.measured)
+    history = History(ops, faults)
+    return Assembled(history, tuple(left_out.items()), notes, times.measured, times.unit)
 
 
 def _unknown_fields(entries: Sequence[HistoryEntry]) -> Counter[str]:

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
@@ -24,9 +24,12 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.forms.base import DELETES, READS, in_words, is_integer, is_same
 from hearsay.histories.formats.forms.registers import PREVIOUS
 from hearsay.histories.formats.jepsen import Strange, numbered
+from hearsay.histories.time_units import parse_time
 
 PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
 """Matches the line that holds the history in an HTML visualization written by Porcupine."""
+
+NEVER_RETURNED: Final = "never returned"
 
 _DESCRIBED: Final = re.compile(
     r"(?P<f>[A-Za-z][\w-]*)\s*\((?P<given>.*?)\)(?:\s*->\s*(?P<told>.*))?", re.DOTALL
@@ -34,6 +37,10 @@ _DESCRIBED: Final = re.compile(
 _ITEM: Final = re.compile(
     r"""\s*(?:'(?P<single>.*?)'|"(?P<double>.*?)"|(?P<bare>[^,]*?))\s*(?:,|\Z)""", re.DOTALL
 )
+_NEVER: Final = 2**62 - 1
+"""Half of MaxInt64; as nanoseconds since 1970, it lies in the next century."""
+_LARGEST: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
+"""MaxInt32, MaxUint32, and the largest safe integer of JavaScript."""
 _WHOLE: Final = re.compile(r"-?[0-9]{1,18}")
 _CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
 """The functions of op codes, as in the labs of MIT's course 6.5840; 3 returns the old text."""
@@ -71,13 +78,14 @@ _USUAL: Final = frozenset({"clientid", "input", "output", "call", "return", "met
 class Operation(NamedTuple):
     """A call with its answer.
 
-    ``error`` is the error that it ended with, or "".  ``unused`` is as in ``HistoryEntry``.
+    ``error`` is the error that it ended with, or "".  ``returned`` is ``None`` if the call never
+    returned.  ``unused`` is as in ``HistoryEntry``.
     """
 
     number: int
     client: int
-    called: int
-    returned: int
+    called: float
+    returned: float | None
     f: str
     key: Data
     asked: Data
@@ -92,9 +100,10 @@ def operations_of(
     """Convert (index, JSON record) pairs to operations.  A malformed record raises ``Strange``."""
     for number, value in maps:
         fields = _fields(value)
-        called, returned = fields.get("call"), fields.get("return")
-        if not is_integer(called) or not is_integer(returned):
-            raise Strange("an operation needs the fields Call and Return (times in ns)", number)
+        called, returned = _moment(fields.get("call")), _moment(fields.get("return"))
+        if called is None or (returned is None and fields.get("return") is not None):
+            raise Strange("an operation needs the fields Call and Return, with times", number)
+        is_open = returned is None or _is_open_end(called, returned)
         asked, told = _Struct(fields.get("input")), _Struct(fields.get("output"))
         op = asked.take(*_OPS)
         if not isinstance(op, str | int):
@@ -118,7 +127,7 @@ def operations_of(
             number=number,
             client=client if is_integer(client) else 0,
             called=called,
-            returned=returned,
+            returned=None if is_open else returned,
             f=f,
             key=key,
             asked=given,
@@ -148,7 +157,8 @@ def operations_on(page: Data, line: int, renamed: Mapping[str, str]) -> Iterator
             if not (is_integer(begin) and is_integer(end) and is_integer(client)):
                 raise Strange("an operation lacks its client, start or end", line)
             described = _described(in_words(fields.get("description")), line, renamed)
-            found.append(Operation(line, client, begin, end, *described))
+            returned = None if _is_open_end(begin, end) else end
+            found.append(Operation(line, client, begin, returned, *described))
         if any(each.key is not None for each in found):
             found = [_with_key(each) for each in found]
         elif len(partitions) > 1:
@@ -181,9 +191,25 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
             time=each.called,
             returned=True,
         )
-        ended = replace(asked, type=kind, value=answered, time=each.returned, error=error)
+        ended = replace(asked, type=kind, value=answered, time=_ended(each), error=error)
         entries += (replace(asked, unused=each.unused), ended)
     return numbered(entries)
+
+
+def _moment(time: Data) -> float | None:
+    """Return a time as a number; a date becomes nanoseconds.  Return ``None`` for anything else."""
+    if isinstance(time, str):
+        return parse_time(time)
+    return time if isinstance(time, int | float) and not isinstance(time, bool) else None
+
+
+def _is_open_end(called: float, returned: float) -> bool:
+    """Return whether the time ``returned`` stands for "never".
+
+    Porcupine knows no unknown outcomes, so its users write the largest number that they have, or
+    leave the field at 0 or -1.
+    """
+    return returned >= _NEVER or returned in _LARGEST or (returned in {0, -1} and returned < called)
 
 
 def _with_key(operation: Operation) -> Operation:
@@ -196,6 +222,8 @@ def _with_key(operation: Operation) -> Operation:
 def _ending(operation: Operation) -> tuple[str, Data, str]:
     """Return the type of an operation's completion, its value and its error."""
     f, error = operation.f, operation.error.lower()
+    if operation.returned is None:
+        return "info", None, operation.error or NEVER_RETURNED
     if not error:
         return "ok", operation.answered, ""
     if any(word in error for word in _UNKNOWN):
@@ -218,20 +246,30 @@ def _telling_old(operations: Sequence[Operation]) -> set[str]:
     differing: set[str] = set()
     for each in operations:
         given, told = each.asked, each.answered
-        if each.f in _WRITES and not each.error and type(told) is type(given) is not bool:
+        if each.f in _WRITES and _ending(each)[0] == "ok" and type(told) is type(given) is not bool:
             is_new = str(told).endswith(str(given)) if each.f == "append" else is_same(told, given)
             answering.update([each.f] if told else ())
             differing.update(() if is_new else [each.f])
     return answering & differing
 
 
+def _ended(operation: Operation) -> float:
+    """Return when the client was free again: at once, if it gave up at some unknown time.
+
+    Some users end such a call with the history, so its time of return says nothing either.
+    """
+    is_known = operation.returned is not None and _ending(operation)[0] != "info"
+    return cast("float", operation.returned) if is_known else operation.called
+
+
 def _overlapping(operations: Sequence[Operation]) -> set[int]:
-    free_from: dict[int, int] = {}
+    free_from: dict[int, float] = {}
     found: set[int] = set()
     for each in operations:
         if each.called < free_from.get(each.client, each.called):
             found.add(each.client)
-        free_from[each.client] = max(each.returned, free_from.get(each.client, each.returned))
+        ended = _ended(each)
+        free_from[each.client] = max(ended, free_from.get(each.client, ended))
     return found
 
 

@@ -18,7 +18,7 @@ from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.exported import EXPORT_BEGINS, opening_in
 from hearsay.histories.formats.foreign import read_export, read_foreign
 from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, file_of
+from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, sources_of
 from hearsay.histories.formats.syntax.edn import Fault, spans
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
@@ -29,8 +29,11 @@ FORMATS: Final = (
     *("journal", "notation"),
     *("jepsen-edn", "jepsen-json", "jepsen-text", "jepsen-log"),
     *("porcupine-log", "porcupine-json", "porcupine-page"),
-    "isolation-text",
+    *("etcd-report", "dbcop-json", "isolation-text"),
 )
+
+_WITH_ANY_UNIT: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupine-page")
+"""The formats whose times are bare numbers, in a unit of the writer's choice."""
 
 _LOOKED_AT: Final = 2**16
 _PLACED_MAX: Final = 2**20
@@ -48,8 +51,9 @@ class Reading:
         format: One of ``FORMATS``.
         left_out: The reasons why entries or operations were left out, each with a count.
         torn: Describes the unfinished last line of a journal, if there is one.
-        times: A sentence about how the times of the file were changed; "" if they were not.
+        notes: Sentences about how the file was read, such as how its times were changed.
         timed: True if the times are those of the file. Otherwise they only give an order.
+        time_unit: The unit of the file's times; ``None`` if nothing shows it.
         events: A journal's events, such as faults.  Invocations and completions may be omitted.
     """
 
@@ -57,8 +61,9 @@ class Reading:
     format: str
     left_out: tuple[tuple[str, int], ...] = ()
     torn: str | None = None
-    times: str = ""
+    notes: tuple[str, ...] = ()
     timed: bool = True
+    time_unit: str | None = "ns"
     events: Sequence[Event] = ()
 
 
@@ -68,16 +73,18 @@ def read_history(
     *,
     format: str | None = None,  # noqa: A002  Users know it by this name.
     rename: Mapping[str, str] = MappingProxyType({}),
+    time_unit: str | None = None,
     progress: Progress = lambda _: None,
 ) -> Reading:
     """Read a history of our own or of another tool.
 
     Args:
-        path: The file, perhaps compressed with gzip, or a directory of a Jepsen store.  A blank
-            file is an empty history.
+        path: The file, perhaps compressed with gzip, a directory of a Jepsen store, or a report of
+            etcd's robustness tests.  A blank file is an empty history.
         form: Says what the entries of other tools mean.  Our own journals do not need it.
         format: One of ``FORMATS``; by default the beginning of the file decides.
         rename: Maps function names in the file to the names to use instead.
+        time_unit: The unit of the file's times, a key of ``UNITS``; by default it is guessed.
         progress: Called now and then with the number of bytes read since the last call.
 
     Raises:
@@ -85,23 +92,28 @@ def read_history(
         MalformedHistory: The file has none of these formats, or is broken.  The error has the file,
             the line, and if they are known the column and the field.
     """
-    source = TextFile(file_of(path))
+    sources = sources_of(path)
+    source = sources[0]
     beginning = source.beginning(_LOOKED_AT)
     chosen = format or _format_of(source, beginning)
+    if len(sources) > 1 and chosen != "etcd-report":
+        raise source.broken("is not the operations.json of a report of etcd's robustness tests")
+    if time_unit is not None and chosen not in _WITH_ANY_UNIT:
+        raise source.broken(f"--time-unit does not apply to the format {chosen}: leave it out")
     match chosen:
         case "journal":
             return _journal(source, progress)
         case "notation":
             text = "".join(source.pieces(progress))
             return Reading(_notation(text, str(source.path)), chosen)
-        case "jepsen-edn" if beginning.startswith(EXPORT_BEGINS):
+        case "jepsen-edn" if beginning.startswith(EXPORT_BEGINS) and time_unit is None:
             history, events, left_out = read_export(source, form, rename, progress)
             return Reading(history, chosen, left_out=left_out, events=events)
         case _:
-            made = read_foreign(source, chosen, form, rename, progress)
-            return Reading(
-                made.history, chosen, left_out=made.left_out, times=made.times, timed=made.timed
+            made = read_foreign(
+                sources, chosen, form, renamed=rename, time_unit=time_unit, progress=progress
             )
+            return Reading(format=chosen, **made._asdict())
 
 
 def opening_of(path: Path) -> Opened | None:
@@ -110,7 +122,7 @@ def opening_of(path: Path) -> Opened | None:
     Raises:
         UnreadableHistory: The file cannot be opened or read.
     """
-    line, _, _ = TextFile(file_of(path)).beginning(_LOOKED_AT).partition("\n")
+    line, _, _ = sources_of(path)[0].beginning(_LOOKED_AT).partition("\n")
     if line.startswith(EXPORT_BEGINS):
         return opening_in(line)
     try:
@@ -139,6 +151,16 @@ _BEGINNINGS: Final = tuple(
     for name, pattern in (
         ("journal", r'\{\s*"event"|\{\s*"[^{}]*"event"\s*:'),
         (
+            "etcd-report",
+            r'\[?\s*\{(?=[^{}]*"Input"\s*:)'
+            r'(?=.*"Type"\s*:\s*"(?:range|txn)")(?=.*"(?:Range|Txn)"\s*:\s*\{)',
+        ),
+        (
+            "dbcop-json",
+            r'(?:\{(?=\s*"(?:params|info|start|end|data)").*?"data"\s*:\s*)?'
+            r'\[[\s,\[\]]*\[\s*\{\s*"(?:events|committed|success)"',
+        ),
+        (
             "porcupine-json",
             r'\[?\s*\{(?=[^{}]*"(?i:call|input|client_?id)"\s*:)(?=.*"(?i:return)"\s*:)',
         ),
@@ -146,7 +168,7 @@ _BEGINNINGS: Final = tuple(
         ("porcupine-page", r"<.*\b(?i:porcupine)\b"),
         ("porcupine-log", r"INFO\s+jepsen\.util - "),
         ("jepsen-log", r"(?:[A-Z]{4,5}|\d{4}-\d\d-\d\d)\b.*\bjepsen\.\w"),
-        ("jepsen-text", r":?[\w.-]+\t:(?:invoke|ok|fail|info)\t"),
+        ("jepsen-text", r":?[\w.-]+[\t ]+:(?:invoke|ok|fail|info)[\t ]"),
         ("isolation-text", r"[rw]\(\d+,"),
         ("jepsen-edn", r"[\[({;]|#[\w.]*\{|\#_"),
         ("notation", r"process |#|\d"),

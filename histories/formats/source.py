@@ -31,6 +31,7 @@ Files that unpack to at most ``_UNPACKED_FREE`` bytes are exempt.
 """
 
 _JOURNAL: Final = "journal.jsonl"
+_OF_ETCD: Final = "client-*/operations.json"
 IN_STORE: Final = ("history.edn", "history.edn.gz", "history.txt", "jepsen.log", "latest")
 """The file names to try, in order, in a Jepsen store; "latest" links to a run directory."""
 
@@ -59,19 +60,27 @@ BEGINNING: Final = Place(1, 1)
 def file_of(path: Path) -> Path:
     """Return the history file in a directory, such as the results directory of a Jepsen test.
 
-    Return any other path as it is.
+    Return any other path as it is, and also a report of etcd, which has a file for each client.
 
     Raises:
         UnreadableHistory: The directory holds no history.
     """
-    if not path.is_dir():
+    if not path.is_dir() or any(path.glob(_OF_ETCD)):
         return path
     for name in (_JOURNAL, *IN_STORE):
         if (path / name).exists():
             return file_of(path / name)
     names = ", ".join(IN_STORE[:-1])
-    problem = f"the directory has no {_JOURNAL} and no Jepsen history ({names})"
+    problem = f"the directory has no {_JOURNAL} and no Jepsen history ({names}), nor {_OF_ETCD}"
     raise UnreadableHistory(str(path), problem)
+
+
+def sources_of(path: Path) -> list[TextFile]:
+    """Return the files of the history at ``path``: nearly always one.  See ``file_of``."""
+    found = file_of(path)
+    return [
+        TextFile(file) for file in (sorted(found.glob(_OF_ETCD)) if found.is_dir() else [found])
+    ]
 
 
 @dataclass(frozen=True, slots=True)

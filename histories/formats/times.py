@@ -2,35 +2,33 @@
 
 The entries of a file come in some order, and usually have timestamps.  There are three cases:
 
-1. Order and times agree.  The times are used as they are; calls whose intervals touch are
-   concurrent.
-2. They disagree by up to ``SLACK_NS``, because threads write events a moment after measuring their
-   times.  Then a call counts as earlier than another only if both order and times say so.
+1. Order and times agree.  The times are used, and where they are equal, the order of the entries.
+2. They disagree by *jitter*, because threads write events a moment after measuring their times.
+   Then a call counts as earlier than another only if neither order nor times deny it.
 3. They disagree by more, because a call's invocation was written only after the call had ended, or
    because there were several writers. Then only the times count.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, islice
-from operator import le
+from operator import le, lt
+from statistics import median_low
 from typing import Final
 
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
+from hearsay.histories.quantities import counted_phrase, describe_duration
+from hearsay.histories.time_units import UNITS, guess_unit, in_nanoseconds, parse_date, parse_time
 
 SLACK_NS: Final = 1_000_000
-"""Timestamps that are out of order by up to this many nanoseconds are treated as jitter.
+"""The most nanoseconds by which jitter puts a time out of order.
 
-With jitter, a call precedes another only if both the timestamps and the order of lines say so. If
-any timestamp is further out of order, the timestamps alone order the calls.
+Disorder that is longer than the calls concerned is not jitter either, however short it is.
 """
-
-YEARS_NS: Final = 10**17
-"""About three years.  Larger times are read as wall-clock times, and shifted to begin at 0."""
 
 UNTIMED: Final = "The file gives no times: events are numbered in file order, from 0."
 
@@ -42,86 +40,197 @@ class Times:
     Attributes:
         of: ``of[i]`` is the time of entry i, in nanoseconds; never negative.
         measured: True if the times come from the file. Otherwise they only give the order.
-        note: A sentence about how the times were changed, or "".
+        notes: Sentences about how the times were read or changed.
+        unit: The unit of the file's times; ``None`` if nothing shows it, and they are taken as ns.
     """
 
     of: Sequence[int]
     measured: bool
-    note: str
+    notes: tuple[str, ...] = ()
+    unit: str | None = None
+
+    def elapsed(self, since: HistoryEntry, until: HistoryEntry) -> int:
+        """Return the nanoseconds between the file's times of two entries; 0 if they are unknown."""
+        first, last = _number(since), _number(until)
+        if not self.measured or first is None or last is None:
+            return 0
+        return round((last - first) * UNITS[self.unit or "ns"])
 
 
-def times_of(entries: Sequence[HistoryEntry], *, in_order: bool = True) -> Times:
+def times_of(
+    entries: Sequence[HistoryEntry], *, in_order: bool = True, unit: str | None = None
+) -> Times:
     """Return when the entries happened.
 
-    ``in_order`` says whether the order of the entries means anything; otherwise only their times
-    do.
+    Args:
+        entries: In the order of the file.
+        in_order: True if that order means anything; otherwise only the times do.
+        unit: The unit of times that are numbers, a key of ``UNITS``; by default it is guessed.
 
     Raises:
-        Unreadable: A call ended before it began, or its process called again before it ended.
+        Unreadable: A time is neither a number nor a date, a call ended before it began, its process
+            called again before it ended, or neither times nor order show when all calls were made.
     """
-    given = [entry.time for entry in entries]
-    told = [time for time in given if time is not None]
+    timed, numbers = _given(entries)
     numbered = range(len(entries))
-    if not told:
-        return Times(numbered, measured=False, note=UNTIMED)
-    if len(told) < len(given):
-        return Times(
-            numbered,
-            measured=False,
-            note=f"Only {len(told):,} of {len(given):,} entries have a time: "
-            "events are numbered in the order of the file, from 0.",
-        )
+    if not timed:
+        return Times(numbered, measured=False, notes=(UNTIMED,))
+    told, unit, notes = _converted(timed, numbers, unit)
     ordered = all(map(le, told, islice(told, 1, None)))
-    earliest, latest = (told[0], told[-1]) if ordered else (min(told), max(told))
-    if len(told) > 1 and earliest == latest:
-        return Times(
-            numbered,
-            measured=False,
-            note="All entries have the same time: events are numbered in the order of the file.",
-        )
-    if not 0 <= earliest < YEARS_NS:
-        told = [time - earliest for time in told]
-        latest -= earliest
-    if latest >= FOREVER:
-        last = entries[told.index(latest)]
-        raise Unreadable("is more than 292 years (2**63 ns) after the first entry", last, "time")
-    if ordered:
-        return Times(told, measured=True, note="")
-    return _mended(entries, told, in_order=in_order)
+    if len(timed) < len(entries):
+        share = f"{len(timed):,} of {len(entries):,} entries have a time"
+        if not ordered and not _is_jitter(timed, told):
+            untimed = next(
+                entry for entry in entries if entry.time is None and entry.type != "info"
+            )
+            problem = f"is missing: only {share}, and those contradict the order of the file"
+            raise Unreadable(problem, untimed, "time")
+        note = f"Only {share}: events are numbered in the order of the file, from 0."
+        return Times(numbered, measured=False, notes=(note,))
+    if ordered and len(told) > 1 and told[0] == told[-1]:
+        note = "All entries have the same time: events are numbered in the order of the file."
+        return Times(numbered, measured=False, notes=(note,))
+    if not ordered:
+        told, changes = _mended(entries, told, in_order=in_order)
+        notes += changes
+    elif in_order and not all(map(lt, told, islice(told, 1, None))):
+        told = _untied(entries, told)
+    return Times(told, measured=True, notes=notes, unit=unit)
 
 
-def _mended(entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool) -> Times:
-    """Return the times to use when the timestamps, ``told``, contradict the order of the file.
+def unit_note(unit: str) -> str:
+    """Return the sentence that tells the user which unit was assumed."""
+    return f"The times are taken to be in {unit}; if they are not, add --time-unit."
 
-    If they disagree by at most ``SLACK_NS``, the calls' intervals are widened to allow for both
-    orders. If they disagree by more, or the order of the file means nothing (``in_order`` is
-    false), only the timestamps count.
+
+def _given(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], list[float]]:
+    """Return the entries that have a time, and those times as numbers."""
+    whole: list[float] = [entry.time for entry in entries if type(entry.time) is int]
+    if len(whole) == len(entries):
+        return entries, whole
+    timed: list[HistoryEntry] = []
+    numbers: list[float] = []
+    latest: dict[int, float | None] = {}
+    for entry in entries:
+        number = _number(entry)
+        if number is None and entry.time is not None:
+            problem = "must be a number, or a date such as 2026-03-02T10:11:12.345Z"
+            raise Unreadable(problem, entry, "time")
+        if number is None and entry.type == "info":
+            # It does not matter when a client gave up.
+            number = latest.get(entry.process)
+        latest[entry.process] = number
+        if number is not None:
+            timed.append(entry)
+            numbers.append(number)
+    return timed, numbers
+
+
+def _number(entry: HistoryEntry) -> float | None:
+    """Return the time of an entry in the file's unit, or in nanoseconds if it is a date."""
+    match entry.time:
+        case bool():
+            return None
+        case int(time) | float(time):
+            return time if abs(time) < FOREVER**2 else None  # Neither infinite nor NaN.
+        case str(text):
+            return parse_time(text)
+        case _:
+            return None
+
+
+def _is_dated(entry: HistoryEntry) -> bool:
+    return type(entry.time) is str and parse_date(entry.time) is not None
+
+
+def _converted(
+    entries: Sequence[HistoryEntry], numbers: Sequence[float], unit: str | None
+) -> tuple[list[int], str | None, tuple[str, ...]]:
+    """Return the entries' times in nanoseconds, their unit if known, and a note on a guess."""
+    notes: tuple[str, ...] = ()
+    if dated := next(filter(_is_dated, entries), None):
+        if unit is not None:
+            raise Unreadable("is a date, which has no unit: leave out --time-unit", dated, "time")
+        for entry in entries:
+            if entry.time is not None and not _is_dated(entry):
+                raise Unreadable("is a number, but other times are dates", entry, "time")
+        unit = "ns"
+    elif unit is None and (unit := guess_unit(numbers)) and unit != "ns":
+        notes = (unit_note(unit),)
+    told = in_nanoseconds(numbers, unit or "ns")
+    if (latest := max(told)) + len(told) >= FOREVER:
+        problem = "is more than 292 years (2**63 ns) after the first entry"
+        raise Unreadable(problem, entries[told.index(latest)], "time")
+    return told, unit, notes
+
+
+def _mended(
+    entries: Sequence[HistoryEntry], told: list[int], *, in_order: bool
+) -> tuple[list[int], tuple[str, ...]]:
+    """Return the times to use when ``told`` contradicts the order of the file, and notes on them.
+
+    If the disorder is jitter, the calls' intervals are widened to allow for both orders. If it is
+    more, or the order of the file means nothing (``in_order`` is false), only the times count.
     """
     own = _in_order_of_processes(entries, told)
     if not in_order:
-        return Times(own, measured=True, note="")
-    latest = list(accumulate(own, max))
-    late = [before - time for before, time in zip(latest, own, strict=True) if before > time]
-    if max(late, default=0) > SLACK_NS:
-        return Times(
-            own,
-            measured=True,
-            note=f"{len(late):,} timestamps are out of order by up to {max(late) / 1e9:,.3f} s: "
-            "events are ordered by their times, not by their position in the file.",
+        raised = [new - old for new, old in zip(own, told, strict=True) if new > old]
+        return own, (f"{_disorder(raised)}: each process keeps its order.",) if raised else ()
+    latest = accumulate(told, max)
+    late = _disorder([top - time for top, time in zip(latest, told, strict=True) if top > time])
+    if not _is_jitter(entries, own):
+        return own, (
+            f"{late}: events are ordered by their times, not by their position in the file.",
         )
-    return Times(_widened(entries, own, latest), measured=True, note="")
+    return _untied(entries, _widened(entries, own)), (
+        f"{late}: calls count as concurrent where times and file disagree.",
+    )
+
+
+def _disorder(amounts: Sequence[int]) -> str:
+    count = counted_phrase(len(amounts), "times")
+    return f"The file has {count} out of order, by up to {describe_duration(max(amounts))}"
+
+
+def _is_jitter(entries: Sequence[HistoryEntry], times: Sequence[int]) -> bool:
+    """Return whether no time is behind an earlier entry's by more than jitter can explain.
+
+    That is ``SLACK_NS``, or the duration of the call of either entry if that is shorter.
+    """
+    allowed = [SLACK_NS] * len(entries)
+    for begun, ended in _calls(entries):
+        allowed[begun] = allowed[ended] = min(SLACK_NS, abs(times[ended] - times[begun]))
+    top = 0
+    for at, time in enumerate(times):
+        if time >= times[top]:
+            top = at
+        elif times[top] - time > min(allowed[at], allowed[top]):
+            return False
+    return True
+
+
+def _calls(entries: Sequence[HistoryEntry]) -> Iterator[tuple[int, int]]:
+    """Yield the positions of the invocation and the completion of each call that has both."""
+    calling: dict[int, int] = {}
+    for at, entry in enumerate(entries):
+        if entry.type == "invoke":
+            calling[entry.process] = at
+        elif entry.process in calling:
+            yield calling.pop(entry.process), at
 
 
 def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
     """Return ``times``, each raised to at least the previous time of the same process.
 
-    Raises Unreadable if a time would have to be raised by more than ``SLACK_NS``.
+    Raises Unreadable if that takes more than ``SLACK_NS``, or than a typical call lasts.
     """
+    durations = (times[ended] - times[begun] for begun, ended in _calls(entries))
+    allowed = min(SLACK_NS, median_low([each for each in durations if each > 0] or [SLACK_NS]))
     last: dict[int, int] = {}
     mended: list[int] = []
     for entry, time in zip(entries, times, strict=True):
         before = last.get(entry.process, time)
-        if before - time > SLACK_NS:
+        if before - time > allowed:
             raise Unreadable(
                 f"process {entry.process} "
                 + (
@@ -129,7 +238,7 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
                     if entry.type == "invoke"
                     else "got an answer before it made the call"
                 )
-                + f": this entry is {(before - time) / 1e9:,.3f} s earlier than"
+                + f": this entry is {describe_duration(before - time)} earlier than"
                 " the previous entry of that process",
                 entry,
                 "time",
@@ -139,9 +248,24 @@ def _in_order_of_processes(entries: Sequence[HistoryEntry], times: Sequence[int]
     return mended
 
 
-def _widened(
-    entries: Sequence[HistoryEntry], own: Sequence[int], latest: Sequence[int]
-) -> list[int]:
+def _untied(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
+    """Return ``times``, raised by nanoseconds so that the order of the file decides between equals.
+
+    Intervals that touch are concurrent, so an invocation must be later than the completions that
+    are listed before it: "ok at 5, invoke at 5, ok at 5" becomes 5, 6, 6.
+    """
+    untied = list(times)
+    now, ended = 0, -1
+    for at in sorted(range(len(times)), key=times.__getitem__):
+        if entries[at].type == "invoke":
+            now = max(now, times[at], ended + 1)
+        else:
+            now = ended = max(now, times[at])
+        untied[at] = now
+    return untied
+
+
+def _widened(entries: Sequence[HistoryEntry], own: Sequence[int]) -> list[int]:
     """Return a new time for each entry, so that calls overlap where their order is in doubt.
 
     Suppose that the file lists A's completion at time 12, then B's invocation at time 10. The
@@ -149,9 +273,9 @@ def _widened(
     that, each invocation gets the smallest timestamp from its line down, and each completion the
     largest from its line up. Calls of the same process never come to overlap.
 
-    ``own`` has the time of each entry, and ``latest`` the running maximum of ``own``.
+    ``own`` has the time of each entry.
     """
-    times = list(own)
+    times, latest = list(own), list(accumulate(own, max))
     following: dict[int, int] = {}
     earliest = own[-1]
     for at in range(len(own) - 1, -1, -1):

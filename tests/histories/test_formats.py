@@ -77,7 +77,7 @@ def test_jepsen_edn_is_read_call_by_call(tmp_path: Path) -> None:
     ops = reading.history.ops
     assert [(op.invoked, op.completed) for op in ops][:3] == [(0, 1), (2, 4), (3, 5)]
     assert ops[4].completed == FOREVER
-    assert (reading.timed, reading.times[:24]) == (False, "The file gives no times:")
+    assert (reading.timed, reading.notes[0][:24]) == (False, "The file gives no times:")
 
 
 def test_json_tells_the_same_as_edn(tmp_path: Path) -> None:
@@ -343,7 +343,6 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
         ("[{:process 0 :process 1}]", "line 1, column 14", ":process occurs twice in one map"),
         ("[1 2]", "line 1, column 2", "'1' is not an entry of a history"),
         ("[{:process 0 ]}]", "line 1, column 14", "']' is not allowed here"),
-        ("\n\n[{:type :invoke :f :read}]", "line 3, column 2: field 'process'", "no process"),
         ("[{:process 1.5}]", "line 1, column 12: field 'process'", "neither a whole number nor"),
         ("[{:process 0 :f :read}]", "line 1, column 2: field 'type'", "the entry has no type"),
         ("[{:process 0 :type :huh}]", "line 1, column 20: field 'type'", "'huh' is not one of"),
@@ -381,7 +380,7 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
             "must have the form r(key,value,session,transaction)",
         ),
         (
-            '[{"ClientId": 0, "Call": 1}, {"Return": 2}]',
+            '[{"ClientId": 0, "Return": 2}]',
             "line 1, column 2",
             "needs the fields Call and",
         ),

@@ -112,7 +112,7 @@ def test_lone_completions_are_calls_without_an_order_between_clients() -> None:
         *((0, 0, 0), (1, 0, 0), (0, 0, 0))
     ]
     assert made.history.ops[0].call == Txn("", (Append("a", 1), Read("b")))
-    assert (made.times, made.timed) == (NO_ORDER, False)
+    assert (made.notes, made.timed) == ((NO_ORDER,), False)
     timed = assemble(entries(*told, times=(10, 20, 30)), LISTS)
     # Each call began at some unknown time after the previous one of its process had ended.
     assert [(op.process, op.invoked, op.completed) for op in timed.history.ops] == [

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from typing import cast
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.call import Ok, Read
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.form import Unreadable
-from hearsay.histories.formats.times import SLACK_NS, times_of
+from hearsay.histories.formats.times import SLACK_NS, times_of, unit_note
+from hearsay.histories.history import History
+from hearsay.histories.op import SECOND, Nanos, Op, ProcessId
 
 
-def entries(*told: tuple[int, str, int | None]) -> list[HistoryEntry]:
+def entries(*told: tuple[int, str, Data]) -> list[HistoryEntry]:
     """Make a history entry from each (process, type, time) tuple."""
     return [
         HistoryEntry(number=at, process=process, type=kind, f="read", time=time)
@@ -22,9 +26,65 @@ def entries(*told: tuple[int, str, int | None]) -> list[HistoryEntry]:
 
 
 def test_times_that_agree_with_the_order_stay_as_they_are() -> None:
-    # Equal times stay too: a call that begins just as another ends is concurrent with it.
-    times = times_of(entries((0, "invoke", 5), (0, "ok", 5), (1, "invoke", 5), (1, "ok", 9)))
-    assert (list(times.of), times.measured, times.note) == ([5, 5, 5, 9], True, "")
+    times = times_of(entries((0, "invoke", 5), (1, "invoke", 5), (0, "ok", 5), (1, "ok", 9)))
+    assert (list(times.of), times.measured, times.notes) == ([5, 5, 5, 9], True, ())
+
+
+def test_the_order_of_lines_decides_between_equal_times_if_it_means_anything() -> None:
+    told = entries((0, "invoke", 5), (0, "ok", 5), (1, "invoke", 5), (1, "ok", 9))
+    assert list(times_of(told).of) == [5, 5, 6, 9]
+    assert list(times_of(told, in_order=False).of) == [5, 5, 5, 9]
+
+
+@pytest.mark.parametrize(
+    ("began", "ended", "unit", "said"),
+    [
+        (1_766_700_000, 1_766_700_002, None, "s"),
+        (1_766_700_000.25, 1_766_700_002.25, None, "s"),
+        (1_766_700_000_000, 1_766_700_002_000, None, "ms"),
+        (1_766_700_000_000.5, 1_766_700_002_000.5, None, "ms"),
+        ("1766700000000000", "1766700002000000", None, "us"),
+        (0.5, 2.5, None, "s"),
+        (0, 2_000, "ms", ""),
+        (1_766_700_000, 3_766_700_000, None, ""),  # Nanoseconds since a test began.
+        ("2026-01-01T00:00:01.000000001Z", "2026-01-01 01:00:03,000000001+01:00", None, ""),
+    ],
+)
+def test_times_in_any_unit_become_nanoseconds(
+    began: Data, ended: Data, unit: str | None, said: str
+) -> None:
+    times = times_of(entries((0, "invoke", began), (0, "ok", ended)), unit=unit)
+    assert [type(time) for time in times.of] == [int, int]
+    assert times.of[1] - times.of[0] == 2 * SECOND
+    assert times.notes == ((unit_note(said),) if said else ())
+
+
+@pytest.mark.parametrize("count", [2, 600])
+def test_float_seconds_in_memory_become_nanoseconds(count: int) -> None:
+    ops = [
+        Op(
+            index=at,
+            process=ProcessId(0),
+            call=Read("x"),
+            outcome=Ok((1,)),
+            invoked=cast("Nanos", at / 1000),
+            completed=cast("Nanos", (at + 0.5) / 1000),
+        )
+        for at in range(count)
+    ]
+    assert History(tuple(ops)).columns().completed[:2].tolist() == [500_000, 1_500_000]
+
+
+def test_disorder_longer_than_the_calls_is_not_jitter_however_short() -> None:
+    told = (0, "invoke", 600), (0, "ok", 610), (1, "invoke", 0), (1, "ok", 10)
+    times = times_of(entries(*told))
+    assert list(times.of) == [600, 610, 0, 10]
+    assert "ordered by their times" in times.notes[0]
+
+
+def test_an_unknown_outcome_needs_no_time() -> None:
+    told = (0, "invoke", 600), (0, "info", None), (1, "invoke", 0), (1, "ok", 10)
+    assert list(times_of(entries(*told)).of) == [600, 600, 0, 10]
 
 
 def test_times_off_a_wall_clock_begin_with_the_first_entry() -> None:
@@ -46,14 +106,15 @@ def test_entries_are_numbered_where_times_tell_nothing(
 ) -> None:
     times = times_of(entries((0, "invoke", told[0]), (0, "ok", told[1])))
     assert (list(times.of), times.measured) == ([0, 1], False)
-    assert times.note.startswith(note)
+    assert times.notes[0].startswith(note)
 
 
 def test_a_call_precedes_another_only_if_order_and_times_say_so() -> None:
     # The second line was written a moment late.
     began = entries((0, "invoke", 10), (0, "ok", 30), (1, "invoke", 20), (1, "ok", 40))
     times = times_of(began)
-    assert (list(times.of), times.measured, times.note) == ([10, 30, 20, 40], True, "")
+    assert list(times.of) == [10, 30, 20, 40]
+    assert "count as concurrent where times and file disagree" in times.notes[0]
     late = entries((0, "invoke", 10), (1, "invoke", 30), (0, "ok", 20), (2, "invoke", 25))
     # By times alone, the call of process 0 would end before that of process 2 begins.
     assert list(times_of(late).of) == [10, 20, 30, 25]
@@ -65,7 +126,7 @@ def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> No
     times = times_of(entries(*told))
     assert list(times.of) == [time for *_, time in told]
     assert times.measured
-    assert "2 timestamps are out of order by up to 8.000 s" in times.note
+    assert "2 times out of order, by up to 8.00 s" in times.notes[0]
 
 
 @pytest.mark.parametrize(
@@ -80,9 +141,17 @@ def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> No
             "process 0 made a call before its previous call had ended",
         ),
         (((0, "invoke", 0), (0, "ok", 2**63)), "more than 292 years"),
+        (((0, "invoke", 0), (0, "ok", 9), (1, "invoke", 900), (1, "ok", 5)), "895 ns earlier"),
+        (((0, "invoke", 0), (0, "ok", "noon")), "must be a number, or a date"),
+        (((0, "invoke", 0), (0, "ok", True)), "must be a number, or a date"),
+        (((0, "invoke", 0), (0, "ok", float("nan"))), "must be a number, or a date"),
+        (((0, "invoke", "2026-01-01T00:00:01Z"), (0, "ok", 5)), "other times are dates"),
+        (((0, "invoke", 50), (0, "ok", 51), (1, "invoke", 0), (1, "ok", None)), "contradict"),
     ],
 )
-def test_impossible_times_are_refused(told: tuple[tuple[int, str, int], ...], problem: str) -> None:
+def test_impossible_times_are_refused(
+    told: tuple[tuple[int, str, Data], ...], problem: str
+) -> None:
     with pytest.raises(Unreadable, match=problem) as caught:
         times_of(entries(*told))
     assert caught.value.entry.number == len(told) - 1
@@ -113,7 +182,7 @@ def test_mended_times_assert_no_order_that_the_given_ones_deny(
     for ended in (entry for entry in listed if entry.type == "ok"):
         for began in (entry for entry in listed if entry.type == "invoke"):
             if times.of[ended.number] < times.of[began.number]:
-                assert told[ended.number][2] < told[began.number][2]
+                assert (told[ended.number][2], ended.number) < (told[began.number][2], began.number)
     for process in range(4):
         own = [times.of[entry.number] for entry in listed if entry.process == process]
         assert all(before <= after for before, after in pairwise(own))

@@ -12,7 +12,6 @@ from typing import Final
 
 from hearsay.checker.base import Budget, Deadline
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
-from hearsay.checker.models.catalogue import FORMS
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import (
     Cause,
@@ -23,6 +22,7 @@ from hearsay.checker.verdict import (
     combine,
     leaving_out,
 )
+from hearsay.harness.cli.inspecting.hints import beginning_hint, options_for
 from hearsay.harness.cli.inspecting.target import history_file
 from hearsay.harness.cli.terminal import Terminal, print_error, print_json, screen_width
 from hearsay.harness.cli.waiting import Waiting, waiting
@@ -43,12 +43,14 @@ from hearsay.harness.judging.question import NOTHING_ASKED, CheckOptions, Questi
 from hearsay.harness.limits import not_one_of
 from hearsay.harness.run.verdict_file import encode_verdicts, sentence, word
 from hearsay.harness.wall_clock import deadline_after
-from hearsay.histories.beginning import first_seen, tells_only_beginning
+from hearsay.histories.beginning import tells_only_beginning
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.forms.any import AnyForm
 from hearsay.histories.formats.read import FORMATS, Reading, opening_of, read_history
+from hearsay.histories.formats.source import Progress
+from hearsay.histories.formats.times import UNTIMED, unit_note
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_call, describe_key, describe_value
+from hearsay.histories.notation import describe_call
+from hearsay.histories.time_units import UNITS
 
 EVIDENCE_SECONDS: Final = 10.0
 """The time for making the evidence of a violation smaller, once the verdict is certain."""
@@ -58,6 +60,11 @@ OPTIONS_FOR_RUNS: Final = ("--seconds", "--json", "--store", "--report")
 
 ``--report`` has no effect there: every run gets a report.
 """
+
+_NO_REGISTER: Final = (
+    "this is not the history of a register: name a model with --model, or a workload with "
+    "--workload"
+)
 
 
 class _Renamed(dict[str, str]):
@@ -79,6 +86,7 @@ class FileOptions:
     Attributes:
         asked: The model or workload to judge it by, with its options.
         format: One of ``FORMATS``; ``None`` means that it is detected.
+        time_unit: A key of ``UNITS``, for the times in the file; ``None`` means that it is guessed.
         renamed: Function names that the file uses, each with the name to read it as.
         draw: The directory for pictures of dependency cycles.
         report: The command line as typed, which the HTML report quotes; "" means "write no report".
@@ -89,6 +97,7 @@ class FileOptions:
 
     asked: CheckOptions = NOTHING_ASKED
     format: str | None = None
+    time_unit: str | None = None
     renamed: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
     draw: Path | None = None
     report: str = ""
@@ -130,26 +139,14 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
     """
     if options.format is not None and options.format not in FORMATS:
         raise BadInput(f"--format: {not_one_of(options.format, FORMATS)}")
+    if options.time_unit is not None and options.time_unit not in UNITS:
+        raise BadInput(f"--time-unit: {not_one_of(options.time_unit, UNITS)}")
     budget = replace(budget, bytes_max=budget.bytes_max // max(options.asked.jobs, 1))
     question = question_of(options.asked, opening_of(path))
     if options.draw is not None and not _is_of_transactions(question):
         raise BadInput(f"--draw works only for transactions, and {question.name} has none")
-    renamed = _Renamed(options.renamed)
     with uncollected(), waiting(path) as wait:
-        try:
-            reading = read_history(
-                path, question.form, format=options.format, rename=renamed, progress=wait.read
-            )
-        except MalformedHistory as error:
-            if question.is_default and error.field == "f":
-                shown = read_history(path, AnyForm(), format=options.format, rename=renamed)
-                _require_fitting(path, shown.history, question)
-            raise
-        if reading.torn is not None:
-            print_error(f"warning: {path}: {reading.torn}")
-        if renamed.unused:
-            raise BadInput(f"--rename: no operation in {path} is named {min(renamed.unused)!r}")
-        _require_fitting(path, reading.history, question)
+        reading = _read(path, options, question, wait.read)
         history = question.begun(reading.history)
         wait.judging(len(history.ops))
         told = replace(budget, explaining=partial(_explaining, wait))
@@ -165,7 +162,7 @@ def check_file(path: Path, options: FileOptions, budget: Budget, *, as_json: boo
         )
     if as_json:
         print_json(encode_verdicts(verdicts).decode())
-        for line in last:
+        for line in (*(note for note in reading.notes if note != UNTIMED), *last):
             print_error(line)
     else:
         is_beginning_told = options.asked.initial is not None or _is_written(question, verdicts)
@@ -200,27 +197,41 @@ def _write_report(
     return f"report  {report}"
 
 
-def _require_fitting(path: Path, history: History, question: Question) -> None:
-    """Raise ``BadInput`` if the file has a call that the model or workload does not know."""
+def _read(path: Path, options: FileOptions, question: Question, progress: Progress) -> Reading:
+    """Read a file as ``question`` says.  If its calls do not fit, the error suggests options.
+
+    Raises:
+        BadInput, HistoryError: See ``check_file``.
+    """
+    renamed = _Renamed(options.renamed)
+    read = partial(
+        read_history, path, format=options.format, rename=renamed, time_unit=options.time_unit
+    )
+    try:
+        reading = read(question.form, progress=progress)
+    except MalformedHistory as error:
+        if error.field == "f" and (fitting := options_for(read)):
+            if question.is_default:
+                raise BadInput(f"{path}: {_NO_REGISTER}; it fits {fitting}") from error
+            raise BadInput(f"{error}; as it is, the file fits {fitting}") from error
+        raise
+    if reading.torn is not None:
+        print_error(f"warning: {path}: {reading.torn}")
+    if renamed.unused:
+        raise BadInput(f"--rename: no operation in {path} is named {min(renamed.unused)!r}")
     known = question.form.vocabulary
-    firsts = history.first_of_each_function()
-    for op in firsts:
+    for op in reading.history.first_of_each_function():
         if not known.knows(op.call):
             call = shorten(describe_call(op.call), 100, placeholder=" ...")
             if not question.is_default:
                 raise BadInput(
                     f"{path}: op {op.index} is {call!r}, but {question.name} knows only {known}"
                 )
-            fitting = [
-                name
-                for name, form in FORMS.items()
-                if all(form.vocabulary.knows(each.call) for each in firsts)
-            ]
-            fit = f"; the file's calls fit the models {', '.join(fitting)}" if fitting else ""
-            raise BadInput(
-                f"{path}: op {op.index} is {call!r}, which is not a register call: name a model "
-                f"with --model, or a workload with --workload{fit}"
-            )
+            fit = f"; it fits {fitting}" if (fitting := options_for(read)) else ""
+            raise BadInput(f"{path}: op {op.index} is {call!r}, so {_NO_REGISTER}{fit}")
+    if options.asked.staleness_max_seconds is not None and reading.timed and not reading.time_unit:
+        return replace(reading, notes=(*reading.notes, unit_note("ns")))
+    return reading
 
 
 def _verdicts(
@@ -285,28 +296,15 @@ def _say(verdicts: Mapping[str, Verdict], history: History, last: list[str], exp
 def _remarks(
     verdicts: Mapping[str, Verdict], reading: Reading, *, is_beginning_told: bool
 ) -> list[str]:
-    """Return hints at possible false alarms: unknown initial values, or doubtful times in the file.
+    """Return the notes on how the file was read, and a hint if initial values may be at fault.
 
-    A valid verdict gets no hints. ``is_beginning_told`` is true if the initial values are not in
-    doubt, for example because the user gave ``--initial``.
+    ``is_beginning_told`` is true if the initial values are not in doubt, for example because the
+    user gave ``--initial``.
     """
     if isinstance(combine(verdicts.values()), Valid):
-        return []
-    hint = "" if is_beginning_told else _beginning_hint(reading.history)
-    return [remark for remark in (hint, reading.times) if remark]
-
-
-def _beginning_hint(history: History) -> str:
-    """Return a hint to use ``--initial`` if a key had a value before any write; else ""."""
-    seen = first_seen(history, untouched=True)
-    if not seen:
-        return ""
-    key, value = next(iter(seen.items()))
-    return (
-        f"{describe_key(key)} was read as {describe_value(value)} before any operation changed it. "
-        f"If that was its initial value, add --initial {describe_value(value)}, or --initial "
-        "unknown to accept whatever was read first."
-    )
+        return [note for note in reading.notes if note != UNTIMED]  # No event numbers are shown.
+    hint = "" if is_beginning_told else beginning_hint(reading.history)
+    return [remark for remark in (hint, *reading.notes) if remark]
 
 
 def _is_written(question: Question, verdicts: Mapping[str, Verdict]) -> bool:

@@ -38,7 +38,7 @@ class AnyForm:
         )
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Form:
-        calls = [entry for entry in entries if entry.type == "invoke"]
+        calls = [entry for entry in entries if entry.type == "invoke"] or entries
         suited = [form.suited_to(entries, nil_is_absent=nil_is_absent) for form in _FORMS]
         return next((form for form in suited if _can_read(form, calls)), suited[1])
 

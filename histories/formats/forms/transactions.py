@@ -211,6 +211,7 @@ class UsualOnLists(
     number: int = -1
     process: Annotated[int, Meta(ge=0, le=PROCESS_MAX)]
     type: Literal["invoke", "ok", "fail", "info"]
+    time: int | None = None
     value: _Steps | None = None  # type: ignore[assignment]  # Structs instead of plain data.
     key: None = None
     node: str = ""

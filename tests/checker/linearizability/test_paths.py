@@ -22,13 +22,11 @@ from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
-from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.notation import parse_history, print_history
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.checker.random_histories import Shape
-from tests.ops import op_of
 
 SHAPE = Shape(ops=6, processes=3, unknown=0.15)
 
@@ -81,12 +79,6 @@ def test_a_model_keeps_only_the_shortcuts_that_were_proved_for_it() -> None:
         WeakerChecker(Deaf(), Condition.REGULAR).check(
             parse_history("0: read x -> 1 [0, 1]"), Budget()
         )
-
-
-def test_a_time_with_a_fraction_is_refused() -> None:
-    during: Any = (1, 1.5)
-    with pytest.raises(MalformedHistory, match=r"completed is 1\.5"):
-        op_of(0, 0, Read("x"), Ok((1,)), during)
 
 
 @pytest.mark.parametrize("condition", Condition)

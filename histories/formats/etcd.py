@@ -1,0 +1,308 @@
+"""Read the reports of etcd's robustness tests as transactions on a key-value store.
+
+A report has a folder for each client, and in it ``operations.json`` with Porcupine's operations:
+
+    {"ClientId": 1, "Input": {"Type": "range", "Range": {"Start": "x"}}, "Call": 5,
+     "Output": {"Range": {"KVs": [{"Key": "x", "Value": {"Value": "2"}}]}}, "Return": 9}
+
+A put is a write, and a delete is a write of nil. A range reads every key of the report that lies in
+it. A comparison with a revision that held is a read of the value of that revision. Whatever a store
+of plain values cannot express is counted as left out, so it may hide a violation but invents none.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import PurePath
+from typing import Any, Final, Literal, TypeAlias
+
+import msgspec
+from msgspec import Struct, field
+
+from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.jepsen import Strange, numbered
+
+_Steps: TypeAlias = "list[Data]"
+_TO_THE_END: Final = "\0"
+
+
+class _Part(Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
+    """A part of an operation, as declared in ``tests/robustness/model`` of etcd."""
+
+
+class _Value(_Part, frozen=True):
+    """A short value, or the hash of a long one."""
+
+    value: str = ""
+    hash: int = 0
+
+    def __str__(self) -> str:
+        return f"hash {self.hash}" if self.hash else self.value
+
+
+class _Range(_Part, frozen=True):
+    start: str = ""
+    end: str = ""
+    limit: int = 0
+    keys_only: bool = False
+    revision: int = 0
+
+
+class _Change(_Part, frozen=True):
+    key: str = ""
+    value: _Value = _Value()
+    lease: int = field(default=0, name="LeaseID")
+
+
+class _Action(_Part, frozen=True):
+    type: Literal["range-operation", "put-operation", "delete-operation"]
+    range: _Range | None = None
+    put: _Change | None = None
+    delete: _Change | None = None
+
+
+class _Condition(_Part, frozen=True):
+    key: str
+    expected_revision: int = 0
+    expected_version: int = 0
+
+
+class _Txn(_Part, frozen=True):
+    conditions: tuple[_Condition, ...] | None = None
+    operations_on_success: tuple[_Action, ...] | None = None
+    operations_on_failure: tuple[_Action, ...] | None = None
+
+    def branch(self, *, failure: bool) -> tuple[_Action, ...]:
+        return (self.operations_on_failure if failure else self.operations_on_success) or ()
+
+
+class _Lease(_Part, frozen=True):
+    id: int = field(default=0, name="LeaseID")
+
+
+class _Request(_Part, frozen=True):
+    type: Literal["range", "txn", "leaseGrant", "leaseRevoke", "defragment", "compact"]
+    range: _Range | None = None
+    txn: _Txn | None = None
+    lease_revoke: _Lease | None = None
+    lease_grant: Any = None
+    defragment: Any = None
+    compact: Any = None
+
+
+class _Pair(_Part, frozen=True):
+    key: str
+    value: _Value = _Value()
+    mod_revision: int = 0
+    version: int = 0
+
+
+class _Result(_Part, frozen=True):
+    pairs: tuple[_Pair, ...] | None = field(default=None, name="KVs")
+    count: int = 0
+    deleted: int = 0
+
+
+class _Results(_Part, frozen=True):
+    failure: bool = False
+    results: tuple[_Result, ...] | None = None
+
+
+class _Response(_Part, frozen=True):
+    txn: _Results | None = None
+    range: _Result | None = None
+    revision: int = 0
+    error: str = ""
+    client_error: str = ""
+    persisted: bool = False
+    partial_response: bool = False
+    persisted_revision: int = 0
+    lease_grant: Any = None
+    lease_revoke: Any = None
+    defragment: Any = None
+    compact: Any = None
+    member: Any = field(default=None, name="member-id")
+
+    @property
+    def is_unknown(self) -> bool:
+        return bool(self.error) or self.persisted or self.partial_response
+
+
+class _Operation(_Part, frozen=True):
+    client_id: int
+    input: _Request
+    call: int
+    output: _Response
+    returned: int = field(name="Return")
+    metadata: Any = None
+
+    @property
+    def actions(self) -> list[tuple[_Action, _Result]]:
+        """Return what an answered request did, with the results.  Raises ValueError."""
+        asked, told = self.input, self.output
+        if asked.type == "range" and asked.range and told.range:
+            return [(_Action("range-operation", asked.range), told.range)]
+        if asked.type == "txn" and asked.txn and told.txn:
+            actions, results = asked.txn.branch(failure=told.txn.failure), told.txn.results or ()
+            if len(actions) == len(results):
+                return list(zip(actions, results, strict=True))
+        raise ValueError("has neither an error nor one result for each part of the request")
+
+
+def notes_on(files: Sequence[PurePath]) -> Iterator[str]:
+    """Yield sentences on what a verdict about these files of a report does not cover."""
+    yield "Keys and values are judged; revisions, counts, leases and watches are not."
+    if len(files) == 1 and files[0].parent.name.startswith("client-"):
+        yield f"This file has one client's calls; to check all, name {files[0].parent.parent}."
+
+
+def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryEntry]:
+    """Return the invocations and completions of a report's operations.
+
+    Whatever they cannot express is counted in ``left_out``.
+
+    Raises:
+        Strange: An operation is not what etcd writes.
+    """
+    operations = sorted(map(_operation, enumerate(records)), key=lambda each: each[1].call)
+    store = _Store([operation for _, operation in operations], left_out)
+    entries: list[HistoryEntry] = []
+    for number, operation in operations:
+        error = operation.output.error or operation.output.client_error
+        for at, (kind, steps) in enumerate(store.transactions(operation)):
+            # Only one of the things that a request may have done can belong to its client.
+            process = -1 - len(entries) if at else operation.client_id
+            asked = HistoryEntry(
+                number=number,
+                process=process,
+                type="invoke",
+                f="txn",
+                value=steps,
+                time=operation.call,
+            )
+            ended = None if kind == "info" else operation.returned
+            entries += (asked, msgspec.structs.replace(asked, type=kind, time=ended, error=error))
+    return numbered(entries)
+
+
+def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
+    number, value = record
+    try:
+        operation = msgspec.convert(value, _Operation)
+    except msgspec.ValidationError as error:
+        raise Strange(f"not an operation of etcd's robustness tests: {error}", number) from error
+    try:
+        if _is_answered(operation):
+            _ = operation.actions
+    except ValueError as error:
+        raise Strange(str(error), number, "Output") from error
+    return number, operation
+
+
+def _is_answered(operation: _Operation) -> bool:
+    """Return whether this is a range or a transaction that ended without an error."""
+    told = operation.output
+    return operation.input.type in {"range", "txn"} and not (told.is_unknown or told.client_error)
+
+
+class _Store:
+    """What a whole report shows of the store: its keys, their revisions, and their leases."""
+
+    def __init__(self, operations: Sequence[_Operation], left_out: Counter[str]) -> None:
+        self._left_out = left_out
+        self._value_at: dict[tuple[str, int], str] = {}
+        self._leased: dict[int, dict[str, None]] = {}
+        keys: set[str] = set()
+        for operation in operations:
+            txn = operation.input.txn or _Txn()
+            for action in (*txn.branch(failure=False), *txn.branch(failure=True)):
+                if put := _put(action):
+                    keys.add(put.key)
+                    self._leased.setdefault(put.lease, {})[put.key] = None
+            for action, result in operation.actions if _is_answered(operation) else ():
+                if put := _put(action):
+                    self._value_at[put.key, operation.output.revision] = str(put.value)
+                for pair in result.pairs or ():
+                    keys.add(pair.key)
+                    if not (action.range and action.range.keys_only):
+                        self._value_at.setdefault((pair.key, pair.mod_revision), str(pair.value))
+        self._keys = sorted(keys)
+
+    def transactions(self, operation: _Operation) -> list[tuple[str, _Steps]]:
+        """Return the transactions that an operation stands for, each with the type of its end."""
+        asked, told = operation.input, operation.output
+        found: list[tuple[str, _Steps]] = []
+        reason = f"{asked.type} requests that show no value and change none"
+        if asked.type == "leaseRevoke" and asked.lease_revoke and asked.lease_revoke.id:
+            # A later put may have taken a key off the lease, so each deletion is only possible.
+            keys = self._leased.get(asked.lease_revoke.id, ())
+            found = [("info", [["w", key, None]]) for key in keys]
+        elif asked.type == "range" and asked.range and asked.range.revision:
+            reason = "reads of past revisions"
+        elif _is_answered(operation):
+            found = [("ok", [*self._compared(operation), *self._done(operation)])]
+        elif asked.type == "txn" and asked.txn:
+            branches = (False, True) if asked.txn.conditions else (False,)
+            found = [
+                ("info" if told.is_unknown else "fail", _writes(asked.txn.branch(failure=each)))
+                for each in branches
+            ]
+        found = [(kind, steps) for kind, steps in found if steps]
+        if not found:
+            self._left_out[reason] += 1
+        return found
+
+    def _compared(self, operation: _Operation) -> Iterator[Data]:
+        """Yield the reads that the conditions of an answered transaction amount to."""
+        asked, told = operation.input.txn, operation.output.txn
+        if asked is None or told is None:
+            return
+        for each in asked.conditions or ():
+            value = self._value_at.get((each.key, each.expected_revision))
+            if told.failure or each.expected_version or (each.expected_revision and value is None):
+                self._left_out["comparisons that show no value"] += 1
+            else:
+                yield ["r", each.key, value if each.expected_revision else None]
+
+    def _done(self, operation: _Operation) -> Iterator[Data]:
+        """Yield the reads and writes of an answered request."""
+        for action, result in operation.actions:
+            if action.type == "range-operation":
+                yield from self._reads(action.range or _Range(), result.pairs or ())
+            elif action.type == "delete-operation" and not result.deleted:
+                yield ["r", (action.delete or _Change()).key, None]
+            else:
+                yield from _writes((action,))
+
+    def _reads(self, asked: _Range, pairs: Sequence[_Pair]) -> Iterator[Data]:
+        """Yield a read of each key that a range returned, and of nil for each that it did not."""
+        seen = {pair.key for pair in pairs}
+        if asked.keys_only and pairs:
+            self._left_out["keys that were listed without their values"] += len(pairs)
+        else:
+            for pair in pairs:
+                yield ["r", pair.key, str(pair.value)]
+        covered = [asked.start]
+        if asked.end:
+            end = max(seen) if 0 < asked.limit <= len(pairs) else asked.end
+            stop = None if end == _TO_THE_END else bisect_left(self._keys, end)
+            covered = self._keys[bisect_left(self._keys, asked.start) : stop]
+        for key in covered:
+            if key not in seen:
+                yield ["r", key, None]
+
+
+def _put(action: _Action) -> _Change | None:
+    return action.put or _Change() if action.type == "put-operation" else None
+
+
+def _writes(actions: Iterable[_Action]) -> _Steps:
+    steps: _Steps = []
+    for action in actions:
+        if put := _put(action):
+            steps.append(["w", put.key, str(put.value)])
+        elif action.type == "delete-operation":
+            steps.append(["w", (action.delete or _Change()).key, None])
+    return steps

@@ -1,0 +1,71 @@
+"""Convert the times that others give us to whole nanoseconds."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from types import MappingProxyType
+from typing import Final
+
+from hearsay.histories.op import SECOND
+
+UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000, "ns": 1})
+"""The nanoseconds in each unit, by the name that users type."""
+
+_OUR_ERA: Final = 10**9, 4 * 10**9
+"""The seconds from 1970 to the years 2001 and 2096."""
+
+_YEARS_NS: Final = 10**17
+"""About three years.  Larger times are read as wall-clock times, and shifted to begin at 0."""
+
+_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?")
+_DATE: Final = re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:[.,](\d+))? ?(Z|[+-][\d:]+)?")
+
+
+def guess_unit(times: Sequence[float]) -> str | None:
+    """Return the key in ``UNITS`` that these times are in, or ``None`` if nothing shows it.
+
+    The size of a wall-clock time shows its unit: 1766700000000 is a date in milliseconds. A clock
+    that counts from the start of a test passes such numbers too, but only a wall clock stays within
+    a thousandth of them. Other times with a fraction are taken as seconds.
+    """
+    earliest, latest = min(times), max(times)
+    for unit, nanos in UNITS.items():
+        if _OUR_ERA[0] <= earliest * nanos // SECOND < _OUR_ERA[1] and (
+            (latest - earliest) * 1000 < earliest
+        ):
+            return unit
+    return "s" if any(type(time) is not int and time % 1 for time in times) else None
+
+
+def in_nanoseconds(times: Sequence[float], unit: str) -> list[int]:
+    """Convert finite times from ``unit``; shift wall-clock and negative times to begin at 0."""
+    nanos, earliest = UNITS[unit], min(times)
+    origin = 0 if 0 <= earliest * nanos < _YEARS_NS else earliest
+    return [round((time - origin) * nanos) for time in times]
+
+
+def parse_time(text: str) -> float | None:
+    """Return the number in a text such as "12" or "1.5", or else the result of ``parse_date``."""
+    number = _NUMBER.fullmatch(text)
+    if number is None:
+        return parse_date(text)
+    return float(text) if number[1] else int(text)
+
+
+def parse_date(text: str) -> int | None:
+    """Return the nanoseconds from 1970 to a time in ISO 8601; ``None`` for any other text.
+
+    A time without a zone is taken as UTC.
+    """
+    parts = _DATE.fullmatch(text)
+    if parts is None:
+        return None
+    seconds, fraction, zone = parts.groups("")
+    try:
+        moment = datetime.fromisoformat(seconds + zone)
+    except ValueError:
+        return None
+    whole = int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp())
+    return whole * SECOND + int(fraction[:9].ljust(9, "0"))  # ``datetime`` keeps only microseconds.
