@@ -213,10 +213,10 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
     """Merge verdicts: invalid beats inconclusive (Jepsen's "unknown"), which beats valid.
 
     An invalid result has the anomalies and notes of all invalid verdicts.  An inconclusive result
-    is the first inconclusive verdict.  A valid result adds up all observations, but keeps only the
-    first note, to stay short.  The anomalies are in the order in which they became visible, so that
-    every report names the same one first.  Without any verdict the result is ``Inconclusive``: a
-    run that checked nothing does not pass.
+    is the first crash of a checker, or else the first inconclusive verdict.  A valid result adds up
+    all observations, but keeps only the first note, to stay short.  The anomalies are in the order
+    in which they became visible, so that every report names the same one first.  Without any
+    verdict the result is ``Inconclusive``: a run that checked nothing does not pass.
     """
     anomalies: list[Anomaly] = []
     unknowns: list[Inconclusive] = []
@@ -239,7 +239,7 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
         in_time = tuple(sorted(anomalies, key=by_time))
         return Invalid(in_time, _listed(*consequences), uncarried)
     if unknowns:
-        return unknowns[0]
+        return min(unknowns, key=lambda unknown: unknown.cause is not Cause.CHECKER_CRASHED)
     if not valid:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
     observed = _merged([each.observed for each in valid])

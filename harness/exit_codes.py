@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import assert_never
 
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict
 
 
 class ExitCode(IntEnum):
@@ -32,6 +32,8 @@ def of_verdict(verdict: Verdict) -> ExitCode:
             return ExitCode.VALID
         case Invalid():
             return ExitCode.INVALID
+        case Inconclusive(cause=Cause.CHECKER_CRASHED):
+            return ExitCode.ENVIRONMENT
         case Inconclusive():
             return ExitCode.INCONCLUSIVE
         case _:

@@ -38,6 +38,7 @@ class JudgedRun:
         verdicts: One for each checker, by name; ``verdict`` combines them.
         history: The operations of the clients.
         events: The journal: operations, faults and notes, as they happened.
+        warnings: The ways in which the run tested less than was asked, such as a missed rate.
     """
 
     run: RunDirectory | None
@@ -45,6 +46,7 @@ class JudgedRun:
     verdicts: Mapping[str, Verdict]
     history: History
     events: Sequence[Event]
+    warnings: tuple[str, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
@@ -140,6 +142,7 @@ def _judged(store: RunStore, run: RunDirectory, check_seconds: float) -> JudgedR
         verdicts=analysis.verdicts,
         history=analysis.history,
         events=analysis.events,
+        warnings=analysis.warnings,
     )
 
 

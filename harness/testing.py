@@ -209,6 +209,7 @@ def _told_of(judged: JudgedRun, told: list[str]) -> JudgedRun:
     """Return the run unchanged; if it is not valid, append the reasons to the list ``told``."""
     if not isinstance(judged.verdict, Valid):
         lines = _explanation(judged.verdicts, judged.history)
+        lines += [f"warning: {warning}" for warning in judged.warnings]
         if judged.run is not None:
             lines += [f"report  {judged.run.report}", f"run     {judged.run.path}"]
         told.append("\n".join((*lines, f"repeat  {judged.command}")))

@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Final, TypeAlias, assert_never
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from hearsay.checker.base import Budget
 from hearsay.harness.campaign.records import Canary, Ran, RanAgain, Record, Shrunk
 from hearsay.harness.campaign.spec import CampaignBudget
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.errors import EnvironmentFailure, HarnessError
+from hearsay.harness.exit_codes import ExitCode, of_verdict
 from hearsay.harness.exploration.bug_hunt import anomalies, plan_of
 from hearsay.harness.judged_run import JudgedRun, judged_live, judged_simulated
 from hearsay.harness.judging.analysis import analyze
@@ -120,7 +120,7 @@ def perform(place: WorkerSettings, item: Item) -> Record:
     except (HarnessError, HistoryError, OSError) as error:
         return failed(item, f"{error}", _seconds(clock))
     except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
-        return _broken(item, error, _seconds(clock))
+        return failed(item, _crash(error), _seconds(clock))
 
 
 def failed(item: Item, problem: str, seconds: float) -> Record:
@@ -155,22 +155,11 @@ def failed(item: Item, problem: str, seconds: float) -> Record:
             assert_never(item)
 
 
-def _broken(item: Item, error: Exception, seconds: float) -> Record:
-    """Return an inconclusive record for an item that hit a bug in Hearsay."""
+def _crash(error: Exception) -> str:
+    """Describe a bug in Hearsay, with the line at which it raised ``error``."""
     frame = traceback.extract_tb(error.__traceback__)[-1]
-    problem = f"{type(error).__name__}: {error} ({Path(frame.filename).name}:{frame.lineno})"
-    record = failed(item, problem, seconds)
-    match record:
-        case Ran():
-            return replace(
-                record, verdict="inconclusive", sentence=f"Inconclusive: crashed: {problem}"
-            )
-        case RanAgain():
-            return replace(record, verdict="inconclusive")
-        case Shrunk() | Canary():
-            return record
-        case _:
-            assert_never(record)
+    where = f"{Path(frame.filename).name}:{frame.lineno}"
+    return f"a bug in Hearsay: {type(error).__name__}: {error} ({where})"
 
 
 def _do(place: WorkerSettings, task: Task) -> JudgedRun:
@@ -193,10 +182,15 @@ def _do(place: WorkerSettings, task: Task) -> JudgedRun:
     )
 
 
+def _word(done: JudgedRun) -> str:
+    """Return the verdict in a word; a checker that crashed is Hearsay's own failure."""
+    return "environment" if of_verdict(done.verdict) is ExitCode.ENVIRONMENT else word(done.verdict)
+
+
 def _ran(task: Task, done: JudgedRun, clock: RunClock) -> Ran:
     return Ran(
         task=task.number,
-        verdict=word(done.verdict),
+        verdict=_word(done),
         sentence=sentence(done.verdict),
         found=anomalies(dict(done.verdicts)),
         faults=done.faults,
@@ -209,7 +203,7 @@ def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
     return RanAgain(
         task=item.task.number,
         attempt=item.attempt,
-        verdict=word(done.verdict),
+        verdict=_word(done),
         found=anomalies(dict(done.verdicts)),
         run=_name(done.run),
         seconds=_seconds(clock),

@@ -42,14 +42,13 @@ def conclude(
     stored = store_verdict(store, run, analysis)
     analysis = stored.analysis
     verdict = analysis.verdict
-    for warning in analysis.warnings:
-        console.print(f"warning: {warning}", style="yellow")
     code = of_verdict(verdict)
     is_invalid = isinstance(verdict, Invalid)
     width = screen_width(console)
     counts = [_statistics_line(analysis)]
     counts += [] if is_invalid else reason_lines(reasons_of(analysis.history))
     vain = list(fault_lines(analysis.events, 1 if is_invalid else FAULTS_MAX))
+    warnings = [f"warning: {warning}" for warning in analysis.warnings]
     said, style = styled(verdict, sentence(verdict), analysis.record.config.bug)
     if is_invalid:
         vain, said = [in_rows(line, 1, width) for line in vain], in_rows(said, 4, width)
@@ -57,13 +56,15 @@ def conclude(
     proof, last = [], [f"report  {stored.report}"]
     if code is not ExitCode.VALID:
         last.append(f"repeat  {analysis.record.command}")
-        left = SCREEN_ROWS - rows_of([*counts, *vain, said, *unsaved, *last, *more], width)
+        left = SCREEN_ROWS - rows_of(
+            [*counts, *vain, *warnings, said, *unsaved, *last, *more], width
+        )
         others = f"hearsay explain {run.path}"
         proof = failure_lines(
             analysis.verdicts, analysis.history, others, width=width, rows_max=left
         )
-    parts = (counts, ""), (vain, "yellow"), ([said], style), (proof, ""), (unsaved, "yellow")
-    for lines, colour in (*parts, (last, ""), (more, "")):
+    parts = (counts, ""), (vain + warnings, "yellow"), ([said], style), (proof, "")
+    for lines, colour in (*parts, (unsaved, "yellow"), (last, ""), (more, "")):
         for line in lines:
             console.print(line, style=colour)
     return code

@@ -62,6 +62,7 @@ from hearsay.harness.driver.effects import (
 from hearsay.harness.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
+    MAIN_PHASE,
     Completed,
     Event,
     FaultBegan,
@@ -142,7 +143,7 @@ class FaultTime:
 
 
 class Phase(Enum):
-    MAIN = "main phase"
+    MAIN = MAIN_PHASE
     DRAINING = "waiting for the calls in flight"
     HEALING = "healing"
     PROBING = "probing connectivity"

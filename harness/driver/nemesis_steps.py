@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
-from typing import TypeAlias, assert_never
+from typing import Final, TypeAlias, assert_never
 
 from hearsay.harness.driver.driver import Driver
 from hearsay.harness.driver.effects import Effect, HealCluster, Inject, Undo
@@ -14,9 +14,12 @@ from hearsay.nemesis.errors import NemesisError, NobodyToHit
 from hearsay.nemesis.inject import Injected, heal_all, inject, undo
 from hearsay.nemesis.schedule import Schedule
 from hearsay.system_under_test.control import SystemUnderTest
-from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
 
 Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
+
+_MISSES: Final = (NemesisError, LiveError, TimeoutError)
+"""The errors of a step that are only noted in the journal, such as that its node has died."""
 
 
 class NemesisSteps:
@@ -53,7 +56,12 @@ class NemesisSteps:
         self._injected: dict[int, Injected] = {}
 
     async def take(self, step: Inject | Undo | HealCluster) -> None:
-        """Inject a fault, undo a fault or heal the cluster, and tell the driver the result."""
+        """Inject a fault, undo a fault or heal the cluster, and tell the driver the result.
+
+        Raises:
+            OutOfControl: A node could not be killed or launched.  The run must end, because the
+                system would be blamed for whatever follows.
+        """
         match step:
             case Inject(fault=number):
                 await self._inject(number)
@@ -77,7 +85,9 @@ class NemesisSteps:
                 done = await inject(fault, self._system, self._rng, self._injected.values())
         except NobodyToHit as left:
             self._obey(self._driver.missed(number, f"left out: {left}", self._now()))
-        except (NemesisError, LiveError, TimeoutError) as error:
+        except OutOfControl:
+            raise
+        except _MISSES as error:
             self._obey(self._driver.missed(number, f"failed: {_told(error)}", self._now()))
         else:
             self._injected[number] = done
@@ -91,7 +101,9 @@ class NemesisSteps:
         try:
             async with self._patience():
                 did = await undo(self._injected[number], self._system)
-        except (NemesisError, LiveError, TimeoutError) as error:
+        except OutOfControl:
+            raise
+        except _MISSES as error:
             self._obey(
                 self._driver.noted(f"undoing fault {number} failed: {_told(error)}", self._now())
             )
@@ -103,9 +115,13 @@ class NemesisSteps:
         try:
             async with self._patience():
                 return await heal_all(self._system)
-        except* (NemesisError, LiveError, TimeoutError) as errors:
-            said = "; ".join(map(_told, errors.exceptions))
-        return f"healing failed: {said}"
+        except TimeoutError as error:
+            return f"healing failed: {_told(error)}"
+        except ExceptionGroup as group:
+            for each in group.exceptions:
+                if isinstance(each, OutOfControl) or not isinstance(each, _MISSES):
+                    raise each from each.__cause__
+            return f"healing failed: {'; '.join(map(_told, group.exceptions))}"
 
 
 def _told(error: BaseException) -> str:

@@ -17,6 +17,7 @@ from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import checkers_of
 from hearsay.harness.judging.judge import checks_of_journal, guarded, judge
 from hearsay.harness.judging.promises import NONE, Promises, promises_of
+from hearsay.harness.judging.shortfalls import shortfalls
 from hearsay.harness.run.record import RunRecord
 from hearsay.harness.run.store import RunDirectory
 from hearsay.harness.run.traces import read_traces
@@ -37,7 +38,8 @@ class Analysis:
         verdicts: One for each checker, by name, in the order in which they are shown.
         life: Roles, terms and log positions of the nodes over time, for drawing.
         traces: The events that each node recorded, by its name.
-        warnings: Parts of files that were left out, such as a torn last line.
+        warnings: Parts of files that were left out, such as a torn last line; and the ways in which
+            the run tested less than was asked, such as a missed rate.
     """
 
     record: RunRecord
@@ -71,6 +73,7 @@ def analyze(run: RunDirectory, budget: Budget) -> Analysis:
     traces, warnings = read_traces(run, record)
     if journal.torn is not None:
         warnings.insert(0, f"{journal.file}: {journal.torn}")
+    warnings += shortfalls(record, journal.events, history)
     checks = checks_of(
         checkers,
         journal.events,

@@ -25,9 +25,10 @@ from hearsay.harness.driver.effects import (
     WriteEvent,
 )
 from hearsay.harness.driver.nemesis_steps import NemesisSteps
+from hearsay.harness.errors import EnvironmentFailure
 from hearsay.harness.systems.base import OperationClient, RunningSystem
 from hearsay.harness.wall_clock import RunClock
-from hearsay.histories.call import Call, Indeterminate
+from hearsay.histories.call import Call
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import Nanos, ProcessId
@@ -88,6 +89,7 @@ class LiveRun:
         self._wait_until = Nanos(0)
         self._failure: BaseException | None = None
         self._problem: str | None = None
+        self._interrupts: set[str] = set()
 
     async def run(self) -> str | None:
         """Run until the driver has finished.
@@ -97,6 +99,8 @@ class LiveRun:
 
         Raises:
             UnwritableHistory: The journal cannot be written.
+            OutOfControl, UserCodeFailed: A node could not be killed, paused or resumed.
+            EnvironmentFailure: The driver gave up by itself, because a generator raised.
         """
         nemesis = self._task(self._take_steps())
         self._system.on_death = self._node_died
@@ -118,10 +122,13 @@ class LiveRun:
                 call.cancel()
             closing = (client.close() for client in self._clients.values())
             await asyncio.gather(*closing, *self._closing, return_exceptions=True)
+        if self._problem is not None and self._problem not in self._interrupts:
+            raise EnvironmentFailure(f"a bug in Hearsay, so there is no verdict: {self._problem}")
         return self._problem
 
     def interrupt(self, reason: str) -> None:
         """Make no more calls, heal all faults, and finish.  A signal handler may call this."""
+        self._interrupts.add(reason)
         self._tell(self._driver.interrupt(reason, self._clock.now()))
 
     def log_alarmed(self, node: str, line: str, pattern: str) -> None:
@@ -181,11 +188,7 @@ class LiveRun:
     # --- calls -----------------------------------------------------------------
 
     async def _call(self, process: ProcessId, call: Call) -> None:
-        client = self._clients[process]
-        try:
-            outcome = await client.call(call)
-        except Exception as error:  # noqa: BLE001  # The call may still have been executed.
-            outcome = Indeterminate(f"{type(error).__name__}: {error}")
+        outcome = await self._clients[process].call(call)
         self._calls.pop(process, None)
         self._tell(self._driver.completed(process, outcome, self._clock.now()))
 

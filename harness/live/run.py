@@ -7,6 +7,7 @@ import resource
 import signal
 import threading
 from collections.abc import Callable
+from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -16,6 +17,7 @@ from hearsay.harness.errors import BadInput, EnvironmentFailure
 from hearsay.harness.exit_codes import ExitCode
 from hearsay.harness.judging.asked import checkers_of
 from hearsay.harness.live.executor import LiveRun, Watcher
+from hearsay.harness.live.loop_errors import LoopErrors
 from hearsay.harness.live.stop_on_violation import StopOnViolation, monitor_for
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.resolve import clients_of, opening_of, workload_of
@@ -24,10 +26,11 @@ from hearsay.harness.run.store import RunDirectory
 from hearsay.harness.seeds import derive
 from hearsay.harness.systems.base import RunningSystem
 from hearsay.harness.systems.gossip_raft.system import LiveSystem
+from hearsay.harness.systems.own.clocked import ClockedOwnSystem
 from hearsay.harness.systems.own.faults.fake_time import find_library
 from hearsay.harness.systems.own.faults.syncs import build_library
 from hearsay.harness.systems.own.interface.system import System
-from hearsay.harness.systems.own.processes import ClockedOwnSystem, OwnSystem
+from hearsay.harness.systems.own.processes import OwnSystem
 from hearsay.harness.wall_clock import RunClock
 from hearsay.histories.journal import JournalWriter
 from hearsay.nemesis import schedule as schedules
@@ -39,7 +42,8 @@ from hearsay.nemesis.schedule import Schedule
 from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.workloads.base import Workload
 
-FIRST_LEADER_S: Final = 20.0
+FIRST_SETTLING_MAX_S: Final = 40.0
+"""The time that a system may take to settle before the run, once all its nodes are ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +80,8 @@ async def run_live(
         BadInput: The workload is unknown, the workload does not support ``stop_on_violation``, or
             the system does not support one of the faults.
         UserCodeFailed: The user's code is wrong, and there are no answers to judge.
-        EnvironmentFailure: A process or port was not available.
+        EnvironmentFailure: A process or port was not available, the system did not settle before
+            the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
     """
     chosen = workload_of(config)
@@ -87,9 +92,11 @@ async def run_live(
     try:
         running = _system(config, chosen, schedule, run, system)
         await _check_supported(schedule, running)
-        with JournalWriter(run.journal, opening_of(config, schedule)) as journal:
-            async with running:
-                await running.settled(FIRST_LEADER_S)
+        opening = opening_of(config, schedule)
+        with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
+            async with AsyncExitStack() as stopping, errors.cancelling():
+                await stopping.enter_async_context(running)
+                await _await_first_settling(config, run, running)
                 live = LiveRun(
                     driver=driver,
                     system=running,
@@ -102,7 +109,6 @@ async def run_live(
                 if monitor is not None:
                     live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
                 if isinstance(running, OwnSystem):
-                    running.theirs.check()
                     running.theirs.on_wrong = live.interrupt
                     running.on_alarm = live.log_alarmed
                 problem = await _interruptible(live)
@@ -125,6 +131,25 @@ async def _check_supported(schedule: Schedule, system: RunningSystem) -> None:
         # The system holds ports and files even before ``__aenter__``.
         await system.__aexit__(None, None, None)
         raise BadInput(f"--faults: {error}") from error
+
+
+async def _await_first_settling(
+    config: RunOptions, run: RunDirectory, system: RunningSystem
+) -> None:
+    """Wait until ``system`` has settled: a system that never worked cannot be tested.
+
+    Raises:
+        UserCodeFailed: The user's code is wrong.
+        EnvironmentFailure: The system did not settle in time.
+    """
+    has_settled, obstacle, _ = await system.settled(FIRST_SETTLING_MAX_S)
+    if isinstance(system, OwnSystem):
+        system.theirs.check()
+    if not has_settled and config.bug is None:  # A planted bug may well be the reason.
+        raise EnvironmentFailure(
+            f"the system did not settle within {FIRST_SETTLING_MAX_S:g} s of its start, so nothing"
+            f" was tested: {obstacle}; see the logs in {run.nodes}"
+        )
 
 
 def _system(

@@ -35,6 +35,7 @@ class ReportData:
         cluster: The nodes' roles and terms over time, from their traces, with times on the
             history's clock.
         notes: The journal's notes, such as phases and nodes that died by themselves.
+        warnings: What the reader of the verdict must know, such as that the rate was missed.
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Maps an operation's index to a text that says which nodes it was sent to and which
             one answered, where that is known.
@@ -49,6 +50,7 @@ class ReportData:
     history: History
     cluster: ClusterLife
     notes: tuple[Note, ...] = ()
+    warnings: tuple[str, ...] = ()
     messages: Messages = NO_MESSAGES
     routes: Mapping[int, str] = field(default_factory=dict)
     is_timed: bool = True

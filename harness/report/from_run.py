@@ -98,7 +98,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
     """Write the run's verdict file. Return "", or an error message if the store is read-only."""
     try:
-        write_verdicts(run.verdict, analysis.verdicts)
+        write_verdicts(run.verdict, analysis.verdicts, analysis.warnings)
         store.judged(run, analysis.verdict)
     except OSError as error:
         if error.errno not in _READ_ONLY:
@@ -135,6 +135,7 @@ def _write_report(run: RunDirectory, analysis: Analysis, talk: Communication) ->
             history=analysis.history,
             cluster=analysis.life,
             notes=tuple(event for event in analysis.events if isinstance(event, Note)),
+            warnings=analysis.warnings,
             messages=talk.messages,
             routes=talk.routes,
         )

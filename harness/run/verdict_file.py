@@ -52,6 +52,7 @@ class _VerdictFile(Struct, frozen=True, kw_only=True):
     schema_version: int
     verdict: str
     sentence: str
+    warnings: tuple[str, ...] = ()
     checkers: tuple[_Checked, ...]
 
 
@@ -76,17 +77,20 @@ def sentence(verdict: Verdict) -> str:
             assert_never(verdict)
 
 
-def write_verdicts(path: Path, verdicts: Mapping[str, Verdict]) -> None:
-    replace_file(path, encode_verdicts(verdicts) + b"\n")
+def write_verdicts(
+    path: Path, verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] = ()
+) -> None:
+    replace_file(path, encode_verdicts(verdicts, warnings) + b"\n")
 
 
-def encode_verdicts(verdicts: Mapping[str, Verdict]) -> bytes:
+def encode_verdicts(verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] = ()) -> bytes:
     """Return the contents of ``verdict.json``, indented for people."""
     whole = combine(verdicts.values())
     file = _VerdictFile(
         schema_version=SCHEMA_VERSION,
         verdict=word(whole),
         sentence=sentence(whole),
+        warnings=warnings,
         checkers=tuple(_checked(name, verdict) for name, verdict in verdicts.items()),
     )
     return msgspec.json.format(msgspec.json.encode(file), indent=2)

@@ -28,7 +28,8 @@ class OperationClient(Protocol):
     async def call(self, call: Call) -> Outcome:
         """Send ``call`` to the system and return its outcome.
 
-        An exception means that nobody knows the outcome: it is then ``Indeterminate``.
+        Whatever goes wrong in the system or in a user's code is an outcome.  An exception is
+        Hearsay's own trouble, and ends the run.
         """
 
     async def close(self) -> None: ...

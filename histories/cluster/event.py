@@ -138,6 +138,10 @@ class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled
         return f"settled: {self.detail}" if self.settled else f"not settled: {self.detail}"
 
 
+MAIN_PHASE: Final = "main phase"
+"""The words that begin the two notes at the start and at the end of a run's main phase."""
+
+
 class Note(Struct, frozen=True, kw_only=True, tag_field="event", tag="note"):
     """A remark for the reader: a phase began, or a fault could not be undone.
 

@@ -14,7 +14,7 @@ from hearsay.nemesis.proxy.connection import Address
 LOOPBACK: Final = "127.0.0.1"
 _BACKLOG: Final = 1024
 _ACCEPT_PAUSE_S: Final = 0.2
-_OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
+OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
 
 class Listener:
@@ -49,7 +49,7 @@ class Listener:
             except (BlockingIOError, InterruptedError, ConnectionAbortedError):
                 return
             except OSError as error:
-                if error.errno not in _OUT_OF_RESOURCES:
+                if error.errno not in OUT_OF_RESOURCES:
                     raise
                 self._pause()
                 return

@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
 
 START_TIMEOUT_S: Final = 30.0
@@ -129,7 +130,7 @@ class ChildProcess:
         self._process = process
         self._stopped = ()
         self._asked_to_end = True  # An exit during startup raises below; it is not a ``Death``.
-        self._watch = asyncio.get_running_loop().create_task(self._watch_end(process))
+        self._watch = in_background(self._watch_end(process))
         ready = False
         try:
             said = await self._ready_line(process)
@@ -140,7 +141,7 @@ class ChildProcess:
         if not self.running:
             raise self._failed("exited right after it became ready")
         if self._obeys:
-            self._hearing = asyncio.get_running_loop().create_task(self._hear(process))
+            self._hearing = in_background(self._hear(process))
         self._asked_to_end = False
         return said
 
@@ -184,7 +185,7 @@ class ChildProcess:
         Do nothing if it is not running.
 
         Raises:
-            ProcessFailed: One of them survives.
+            OutOfControl: One of them survives.
         """
         self._asked_to_end = True
         if self._process is not None and self.running:
@@ -254,8 +255,8 @@ class ChildProcess:
         assert process.stdout is not None
         while line := await process.stdout.readline():
             said: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
-            answer = self._answers.pop(said["done"])
-            if not answer.done():  # The caller may have been cancelled.
+            answer = self._answers.pop(said["done"], None)  # The process may have ended meanwhile.
+            if answer is not None and not answer.done():  # The caller may have been cancelled.
                 answer.set_result(said)
 
     async def _watch_end(self, process: asyncio.subprocess.Process) -> None:

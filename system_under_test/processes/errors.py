@@ -22,5 +22,9 @@ class ProcessFailed(LiveError):
     """A child process failed: for example, it ended early or did not react to a signal."""
 
 
+class OutOfControl(LiveError):
+    """We failed to run or to end a process.  The program itself is not to blame."""
+
+
 class NotReady(ProcessFailed):
     """A process that we started runs, but was not ready to serve in time."""

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
 
 PROC: Final = Path("/proc")
 LOOK_AGAIN_S: Final = 0.002
@@ -68,7 +68,8 @@ def stop(root: int) -> tuple[TreeProcess, ...]:
     in it has stopped.
 
     Raises:
-        ProcessFailed: One of them does not stop, or we lack permission to signal it.
+        ProcessFailed: One of them does not stop.
+        OutOfControl: We lack permission to signal one of them.
     """
     running: list[TreeProcess] = []
     for _ in range(LOOKS_MAX):
@@ -85,7 +86,7 @@ def kill(root: int) -> None:
     """End ``root`` and its descendants (SIGKILL); return when none of them is left.
 
     Raises:
-        ProcessFailed: One of them survives, or we lack permission to signal it.
+        OutOfControl: One of them survives, or we lack permission to signal it.
     """
     try:
         members = stop(root)  # A stopped process starts no children that we would miss.
@@ -98,7 +99,7 @@ def end(members: Iterable[TreeProcess]) -> None:
     """Kill these processes (SIGKILL); return when none of them is left.
 
     Raises:
-        ProcessFailed: One of them survives, or we lack permission to signal it.
+        OutOfControl: One of them survives, or we lack permission to signal it.
     """
     left = list(members)
     for _ in range(LOOKS_MAX):
@@ -107,14 +108,14 @@ def end(members: Iterable[TreeProcess]) -> None:
             return
         send(left, signal.SIGKILL)
         threading.Event().wait(LOOK_AGAIN_S)
-    raise ProcessFailed(f"{_named(left)} survived SIGKILL")
+    raise OutOfControl(f"{_named(left)} survived SIGKILL")
 
 
 def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
     """Send a signal to those of ``members`` that still live.
 
     Raises:
-        ProcessFailed: We lack permission to signal one of them.
+        OutOfControl: We lack permission to signal one of them.
     """
     for member in members:
         if lives(member):
@@ -122,7 +123,7 @@ def send(members: Iterable[TreeProcess], number: signal.Signals) -> None:
                 with suppress(ProcessLookupError):
                     os.kill(member.pid, number)
             except PermissionError as error:
-                raise ProcessFailed(
+                raise OutOfControl(
                     f"cannot send {number.name} to {_named([member])}: {error}"
                 ) from error
 

@@ -19,6 +19,12 @@ def test_each_verdict_has_its_own_code(verdict: Verdict, code: int) -> None:
     assert of_verdict(verdict) == code
 
 
+def test_a_checker_that_crashed_is_hearsays_own_failure() -> None:
+    crashed = Inconclusive(Cause.CHECKER_CRASHED, "KeyError")
+    assert of_verdict(combine([valid(), UNKNOWN, crashed])) == 4
+    assert of_verdict(combine([crashed, INVALID])) == 1
+
+
 def test_invalid_beats_environment_beats_unknown_beats_valid_in_any_order() -> None:
     ranked = [ExitCode.VALID, ExitCode.INCONCLUSIVE, ExitCode.ENVIRONMENT, ExitCode.INVALID]
     for size in (1, 2, 3, 4):

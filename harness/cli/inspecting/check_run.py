@@ -19,6 +19,6 @@ def check_run(name: str, store: Path, budget: Budget, *, as_json: bool) -> ExitC
     run = runs.find(name)
     analysis = analyze(run, budget)
     if as_json:
-        print_json(encode_verdicts(analysis.verdicts).decode())
+        print_json(encode_verdicts(analysis.verdicts, analysis.warnings).decode())
         return of_verdict(analysis.verdict)
     return conclude(runs, run, analysis, Terminal())

@@ -25,6 +25,7 @@ from hearsay.harness.cli.words import (
 )
 from hearsay.harness.errors import BadInput
 from hearsay.harness.exit_codes import ExitCode, of_verdict
+from hearsay.harness.judging.shortfalls import shortfalls
 from hearsay.harness.run.store import RunStore
 from hearsay.harness.run.verdict_file import read_verdicts, sentence, word
 from hearsay.harness.wall_clock import deadline_after
@@ -41,6 +42,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     journal = read_journal(run.journal)
     history = history_of(journal)
     measured, reasons = stats(history), reasons_of(history)
+    warnings = shortfalls(record, journal.events, history)
     if as_json:
         print(
             json.dumps(
@@ -50,6 +52,7 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
                     "seed": record.config.seed,
                     "verdict": None if verdict is None else word(verdict),
                     "sentence": None if verdict is None else sentence(verdict),
+                    "warnings": warnings,
                     "operations": _counts_json(measured.counts),
                     "reasons": [asdict(reason) for reason in reasons],
                     "faults": [_fault_json(fault) for fault in history.faults],
@@ -67,6 +70,8 @@ def show_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     else:
         said, style = styled(verdict, sentence(verdict), record.config.bug)
         console.print(said, style=style)
+    for warning in warnings:
+        console.print(f"warning: {warning}", style="yellow")
     operations = Table("function", "ok", "failed", "unknown", "p50 ms", "p99 ms", "max ms")
     for f, counts in measured.by_function.items():
         operations.add_row(f, *_cells(counts), *_latency_cells(measured.latency.get(f)))

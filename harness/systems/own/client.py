@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Container, Mapping
 from decimal import Decimal
 from inspect import getattr_static
-from typing import Final
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -28,6 +28,8 @@ from hearsay.histories.call import (
 )
 
 CLOSE_MAX_S: Final = 2.0
+CONNECT_MAX_S: Final = 15.0
+"""The time after which ``System.connect`` is given up.  It may outlast many calls' time-outs."""
 
 _NOT_TEXTS: Final = (bytes, bytearray, Decimal)
 """Types that database drivers return, and that msgspec must not silently convert to strings."""
@@ -36,7 +38,8 @@ _NOT_TEXTS: Final = (bytes, bytearray, Decimal)
 class GuardedClient:
     """Wraps a user's client for one node, and connects it at the first call.
 
-    If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.
+    If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.  If
+    the call is cancelled meanwhile, connecting goes on, and the next call waits for it.
     """
 
     def __init__(self, system: GuardedSystem, node: Node) -> None:
@@ -44,11 +47,17 @@ class GuardedClient:
         self._node = node
         self._thread = UserThread()
         self._client: Client | None = None
+        self._connecting: asyncio.Task[Failed | Raised | None] | None = None
         self._latest: Client | None = None
 
     @property
     def connected(self) -> bool:
         return self._client is not None
+
+    @property
+    def connecting(self) -> bool:
+        """Return whether the last call has got no further than waiting for the connection."""
+        return self._connecting is not None
 
     @property
     def asked(self) -> str:
@@ -81,6 +90,8 @@ class GuardedClient:
 
     async def close(self) -> None:
         """Close the user's client; give up after ``CLOSE_MAX_S``."""
+        if self._connecting is not None:
+            self._connecting.cancel()
         await self._disconnect()
         self._thread.close()
 
@@ -98,13 +109,15 @@ class GuardedClient:
                 self._system.blame(f"close(): {error}")
 
     async def _outcome(self, call: Call) -> Outcome:
-        if self._client is None:
-            try:
-                self._client = await self._system.connect(self._node, self._thread)
-            except Raised as error:
-                if isinstance(error.__cause__, Exception) and not error.is_mistake:
-                    return Failed(f"no connection: {error.__cause__}".rstrip(": "))
-                raise
+        if self._client is None or self._connecting is not None:
+            self._connecting = self._connecting or asyncio.create_task(self._connect())
+            problem = await asyncio.shield(self._connecting)
+            self._connecting = None
+            if isinstance(problem, Raised):
+                raise problem
+            if problem is not None:
+                return problem
+        assert self._client is not None
         self._latest = self._client  # ``asked`` needs the client even after a refusal closes it.
         asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
         answer = await self._system.run(self._client.call, asked, thread=self._thread)
@@ -114,6 +127,25 @@ class GuardedClient:
             wrong = Raised(error, defined_at(self._client.call))
             self._system.blame(f"call(): {wrong}")
             raise wrong from error
+
+    async def _connect(self) -> Failed | Raised | None:
+        """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
+        try:
+            async with asyncio.timeout(CONNECT_MAX_S):
+                self._client = await self._system.connect(self._node, self._thread)
+        except TimeoutError:
+            self._thread.close()  # A plain function still blocks it.
+            self._thread = UserThread()
+            return Failed(f"no connection within {CONNECT_MAX_S:g} s")
+        except Raised as error:
+            if isinstance(error.__cause__, Exception) and not error.is_mistake:
+                return Failed(f"no connection: {error.__cause__}".rstrip(": "))
+            return error
+        return None
+
+
+Connections: TypeAlias = dict[str, GuardedClient]
+"""The clients of one process, by the names of their nodes."""
 
 
 class RoutedClient:
@@ -125,6 +157,7 @@ class RoutedClient:
         nodes: Mapping[str, Node],
         serving: Container[str],
         choose: Callable[[], str],
+        unfinished: list[Connections],
     ) -> None:
         """Prepare to create a ``GuardedClient`` for each node on first use.
 
@@ -133,13 +166,17 @@ class RoutedClient:
             nodes: All nodes by their names, with the ports where clients reach them.
             serving: The names of the running nodes; the caller keeps this up to date.
             choose: A callback that returns the name of the node for the next call.
+            unfinished: A list that this process shares with its successors.  If a call times out
+                while connecting, its process is retired, but has sent nothing.  So it leaves its
+                connections here, and the next process goes on with them.
         """
+        self._unfinished = unfinished
         self._chosen = ""
         self._system = system
         self._nodes = nodes
         self._serving = serving
         self._choose = choose
-        self._clients: dict[str, GuardedClient] = {}
+        self._clients: Connections = {}
 
     @property
     def asked(self) -> str:
@@ -153,6 +190,8 @@ class RoutedClient:
         trying. (The proxy would accept the connection, and the outcome would then be
         indeterminate.)
         """
+        if not self._clients and self._unfinished:
+            self._clients = self._unfinished.pop(0)
         self._chosen = self._choose()
         if self._chosen not in self._clients:
             node = self._nodes[self._chosen]
@@ -163,8 +202,11 @@ class RoutedClient:
         return await client.call(call)
 
     async def close(self) -> None:
-        """Close all clients, at the same time."""
-        await asyncio.gather(*(client.close() for client in self._clients.values()))
+        """Close all clients at the same time, unless the last call was still connecting."""
+        if self._chosen and self._clients[self._chosen].connecting:
+            self._unfinished.append(self._clients)
+        else:
+            await asyncio.gather(*(client.close() for client in self._clients.values()))
 
 
 def _outcome_in(answer: object, call: Call) -> Outcome:

@@ -24,13 +24,17 @@ from hearsay.harness.systems.own.user_code import (
     defined_at,
 )
 from hearsay.histories.call import Ok, Outcome
+from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
 COMMAND_MAX_S: Final = 60.0
 """The time limit of ``System.command``, which may prepare a node's files."""
 
 SETUP_MAX_S: Final = 60.0
-"""The time limit of ``System.setup``, ``teardown``, ``start``, ``kill``, ``pause``, ``resume``."""
+"""The time limit of ``System.setup``, ``teardown`` and ``start``."""
+
+ORDER_MAX_S: Final = 20.0
+"""The time limit of ``System.kill``, ``pause`` and ``resume``; less than a nemesis step's."""
 
 QUESTION_MAX_S: Final = 5.0
 """The time limit of ``System.ready``, ``leader`` and ``unsettled``."""
@@ -59,7 +63,7 @@ class GuardedSystem:
     def open(self) -> None:
         """Start the event loop of the user's code, and watch for code that blocks it."""
         self._loop = UserLoop()
-        self._watch = asyncio.get_running_loop().create_task(self._watch_blocking(self._loop))
+        self._watch = in_background(self._watch_blocking(self._loop))
 
     async def close(self) -> None:
         if self._loop is None or self._watch is None:
@@ -122,15 +126,26 @@ class GuardedSystem:
             self.blame(str(error).removeprefix("--system: "))
 
     async def order(self, method: Callable[[Node], object], node: Node) -> None:
-        """Call the user's ``start``, ``kill``, ``pause`` or ``resume``.
+        """Call the user's ``kill``, ``pause`` or ``resume``.
 
         Raises:
-            ProcessFailed: The user's method raised, or took too long.
+            UserCodeFailed: The method raised or took too long, so the node's state is unknown.
+        """
+        await self._must(method, node, seconds=ORDER_MAX_S)
+
+    async def start(self, node: Node) -> None:
+        """Start ``node`` again with the user's ``System.start``.
+
+        Raises:
+            ProcessFailed: The node did not come back.
+            UserCodeFailed: The method has a bug.
         """
         try:
-            await self._within(SETUP_MAX_S, method, node)
+            await self._within(SETUP_MAX_S, self.system.start, node)
         except Raised as error:
-            raise ProcessFailed(f"{node.name}: {method.__name__}(): {error}") from error
+            if error.is_mistake:
+                raise UserCodeFailed(f"--system: start(): {error}") from error
+            raise ProcessFailed(f"{node.name}: start(): {error}") from error
 
     async def connect(self, node: Node, thread: UserThread) -> Client:
         """Connect a new client with the user's code, in ``thread`` unless that code is async.

@@ -26,7 +26,6 @@ from typing import Final
 import msgspec
 
 from hearsay.harness.systems.own.interface.node import as_user
-from hearsay.system_under_test.processes.errors import LiveError
 from hearsay.system_under_test.processes.linux import memfd_create, pidfd_open, pidfd_send_signal
 from hearsay.system_under_test.processes.own import adopt_orphans, die_with_parent, say_ready
 from hearsay.system_under_test.processes.owner import read_as_owner
@@ -35,6 +34,9 @@ POLL_INTERVAL_MS: Final = 20
 CONNECT_TIMEOUT_S: Final = 1.0
 SWEEPS_MAX: Final = 100
 """The most attempts to kill a node's leftover processes: a process stuck in I/O may never die."""
+
+CANNOT: Final = "hearsay: the launcher failed:"
+"""The beginning of the line in a node's log that says that the node is not to blame for its end."""
 
 MARK: Final = "HEARSAY_NODE"
 """The environment variable that marks a node's processes, so that leftovers can be killed.
@@ -70,8 +72,8 @@ def main() -> None:
             die_with_parent(options.parent)  # Changing the user clears the parent-death signal.
         # The command is the user's own.
         os.execvpe(command[0], command, {**os.environ, **environment})  # noqa: S606
-    except (OSError, LiveError) as error:
-        sys.exit(f"{command[0]}: {error}")
+    except Exception as error:  # noqa: BLE001  Whatever it is, the program has not even begun.
+        sys.exit(f"{CANNOT} {command[0]}: {error}")
 
 
 def _become(user: str, environment: dict[str, str]) -> None:
@@ -96,6 +98,9 @@ def _leave_guard(program: int, harness: int, listens: str) -> None:
         host, _, port = listens.rpartition(":")
         try:
             _guard(program, harness, (host, int(port)))
+        except Exception as error:  # noqa: BLE001  No program may run without its guard.
+            print(CANNOT, repr(error), file=sys.stderr, flush=True)
+            _kill(program)
         finally:
             os._exit(0)
     os._exit(0)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from hearsay.harness.systems.own.guarded import GuardedSystem
 from hearsay.harness.systems.own.interface.node import Node
 from hearsay.harness.systems.own.interface.system import overrides
+from hearsay.harness.systems.own.user_code import UserCodeFailed
 from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.processes.errors import ProcessFailed
 
 
 class Member:
@@ -30,12 +33,12 @@ class Member:
         if self.process is not None:
             await self.process.start()
         elif self._is_down:
-            await self._theirs.order(self._theirs.system.start, self.node)
+            await self._theirs.start(self.node)
         self._is_down = False
 
     async def kill(self) -> None:
-        """Kill the node; raise ``ProcessFailed`` if it survives."""
-        if overrides(self._theirs.system, "kill"):
+        """Kill the node; raise ``OutOfControl`` or ``UserCodeFailed`` if that fails."""
+        if overrides(self._theirs.system, "kill") and self.running:
             if self.process is not None:
                 self.process.may_end()
             await self._theirs.order(self._theirs.system.kill, self.node)
@@ -50,7 +53,9 @@ class Member:
             await self.process.terminate()
 
     async def pause(self) -> None:
-        """Suspend the node; raise ``ProcessFailed`` if that fails."""
+        """Suspend the node; raise ``ProcessFailed`` or ``UserCodeFailed`` if that fails."""
+        if not self.running:
+            raise ProcessFailed(f"{self.node.name} is not running")
         self._is_paused = True
         if overrides(self._theirs.system, "pause"):
             await self._theirs.order(self._theirs.system.pause, self.node)
@@ -66,3 +71,10 @@ class Member:
             await self._theirs.order(self._theirs.system.resume, self.node)
         elif self.process is not None and self.process.running:
             self.process.resume()
+
+    async def release(self) -> None:
+        """Try to leave the node running, even after a run that ended before it could heal."""
+        with suppress(UserCodeFailed, ProcessFailed):  # The run has a result or an error already.
+            await self.resume()
+            if self.process is None:
+                await self.start()

@@ -8,7 +8,7 @@ import os
 import pwd
 import random
 import shutil
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
@@ -19,14 +19,16 @@ import msgspec
 from hearsay.harness.errors import BadInput
 from hearsay.harness.systems.base import DeathWatch, all_of
 from hearsay.harness.systems.links import Proxied
-from hearsay.harness.systems.own.client import RoutedClient
+from hearsay.harness.systems.own.bypasses import Bypasses
+from hearsay.harness.systems.own.client import Connections, RoutedClient
 from hearsay.harness.systems.own.faults.damage import Damaged
-from hearsay.harness.systems.own.faults.fake_time import FakeTime, who_is_deaf
+from hearsay.harness.systems.own.faults.fake_time import who_is_deaf
 from hearsay.harness.systems.own.faults.named_files import OUTPUT
 from hearsay.harness.systems.own.faults.syncs import LIBRARY
 from hearsay.harness.systems.own.guarded import GuardedSystem
 from hearsay.harness.systems.own.interface.node import LOOPBACK, Node
 from hearsay.harness.systems.own.interface.system import System, overrides
+from hearsay.harness.systems.own.launcher import CANNOT
 from hearsay.harness.systems.own.log_alarms import LogWatch
 from hearsay.harness.systems.own.member import Member
 from hearsay.harness.systems.own.user_code import UserCodeFailed, logging_to
@@ -35,13 +37,14 @@ from hearsay.histories.cluster.event import Wait
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.errors import UnsupportedFault
 from hearsay.nemesis.proxy.control import ProxyLayer
+from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
 from hearsay.system_under_test.conditions import Condition, Weather
-from hearsay.system_under_test.control import CLIENTS, Evidence
+from hearsay.system_under_test.control import CLIENTS, Evidence, Link
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
-from hearsay.system_under_test.machine import ClockCondition
 from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.background import in_background
 from hearsay.system_under_test.processes.child import START_TIMEOUT_S, ChildProcess, Death, describe
-from hearsay.system_under_test.processes.errors import NotReady, ProcessFailed
+from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
 from hearsay.system_under_test.processes.openers import Openers
 from hearsay.system_under_test.processes.owner import seeing_files_as
 from hearsay.workloads.client_options import Contact
@@ -49,7 +52,7 @@ from hearsay.workloads.client_options import Contact
 LAUNCHER: Final = "hearsay.harness.systems.own.launcher"
 POLL_INTERVAL_S: Final = 0.1
 LOOK_INTERVAL_S: Final = 0.25
-"""The seconds between two checks of which node leads, and what the nodes have logged."""
+"""The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
 
 CONNECT_MAX_S: Final = 2.0
 SILENCE_MAX_S: Final = 5.0
@@ -60,9 +63,6 @@ READY_MAX_S: Final = 60.0
 
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
-
-CLASH: Final = "libfaketime: Cannot recover"
-"""The error from libfaketime if the clock is read while it is still loading, as jemalloc does."""
 
 
 class OwnSystem(Proxied, Damaged):
@@ -112,6 +112,9 @@ class OwnSystem(Proxied, Damaged):
         self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
         self._members: dict[NodeId, Member] = {}
         self._serving: set[str] = set()
+        self._bypasses = Bypasses(self._first_processes)
+        self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
+        """For each contact node, the connections that closed clients were still making."""
         self._leader: NodeId | None = None
         self._watching: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
@@ -144,6 +147,7 @@ class OwnSystem(Proxied, Damaged):
             for files in self._files.values():
                 files.begin()
             self._watch(self._look_at_logs)
+            self._watch(self._bypasses.look)
             if self._contact is Contact.LEADER:
                 self._watch(self._follow_leader)
         except BaseException:  # Even if cancelled: no process may outlive a failed start.
@@ -154,13 +158,18 @@ class OwnSystem(Proxied, Damaged):
     async def __aexit__(self, *_: object) -> None:
         for task in self._watching:
             task.cancel()
+        left = itertools.chain.from_iterable(self._unfinished.values())
+        await all_of(client.close() for connections in left for client in connections.values())
         if self._is_set_up:
+            await all_of(member.release() for member in self._members.values())
             await self.theirs.teardown(self._direct)
-        await asyncio.gather(*(member.terminate() for member in self._members.values()))
-        await self.theirs.close()
-        self._logging.close()
-        self._proxies.close()
-        self._release_ports()
+        try:
+            await all_of(member.terminate() for member in self._members.values())
+        finally:
+            await self.theirs.close()
+            self._logging.close()
+            self._proxies.close()
+            self._release_ports()
 
     def _release_ports(self) -> None:
         for port in itertools.chain.from_iterable(each.values() for each in self._ports.values()):
@@ -171,6 +180,15 @@ class OwnSystem(Proxied, Damaged):
             return None
         return super().cannot_suffer(condition)
 
+    async def impose(self, links: Collection[Link], condition: Condition) -> None:
+        await super().impose(links, condition)
+        self._bypasses.begin(links, condition)
+
+    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        bypassed = await self._bypasses.end(links, condition)
+        did = await super().lift(links, condition)
+        return bypassed or did
+
     def client(self, process: ProcessId, contact: int) -> RoutedClient:
         """Return a client that reaches the nodes through their proxies.
 
@@ -179,7 +197,9 @@ class OwnSystem(Proxied, Damaged):
         """
         del process
         nodes: dict[str, Node] = {node: self._seen(node) for node in self.nodes}
-        return RoutedClient(self.theirs, nodes, self._serving, self._choice(contact))
+        return RoutedClient(
+            self.theirs, nodes, self._serving, self._choice(contact), self._unfinished[contact]
+        )
 
     def _choice(self, contact: int) -> Callable[[], str]:
         """Return a function that names the node for the next call of a client."""
@@ -204,23 +224,19 @@ class OwnSystem(Proxied, Damaged):
 
     async def kill(self, node: NodeId) -> None:
         await self._members[node].kill()
-        self._ended(node)
+        self._serving.discard(node)
         await self._require_silence(node)
 
     async def terminate(self, node: NodeId) -> None:
         await self._members[node].terminate()
-        self._ended(node)
-        await self._require_silence(node)
-
-    def _ended(self, node: NodeId) -> None:
         self._serving.discard(node)
-        self._proxies.untarget(node)
+        await self._require_silence(node)
 
     async def _require_silence(self, node: NodeId) -> None:
         """Wait until nothing listens on the port of a node that was killed.
 
         Raises:
-            ProcessFailed: The port stays open, so the kill has not really ended the node.
+            OutOfControl: The port stays open, so the kill has not really ended the node.
         """
         over = deadline_after(SILENCE_MAX_S)
         while await self._unconnected(node) is None:
@@ -232,7 +248,7 @@ class OwnSystem(Proxied, Damaged):
                     else "System.command must run the node itself, and not ask a service or a"
                     " container to start it"
                 )
-                raise ProcessFailed(
+                raise OutOfControl(
                     f"{node} was killed, but something still listens on {at.host}:{at.port()};"
                     f" {must}"
                 )
@@ -278,6 +294,7 @@ class OwnSystem(Proxied, Damaged):
             await self._launch(node)
         except ProcessFailed as failure:
             problem, *lines = str(failure).splitlines()
+            _require_launched(node, lines)
             if isinstance(failure, NotReady) and member.process is not None:
                 problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
             if self.on_death is not None and not self._lacks_room(node):
@@ -300,12 +317,9 @@ class OwnSystem(Proxied, Damaged):
 
     async def _launch(self, node: NodeId) -> None:
         member = self._members[node]
-        at = member.node
         await member.start()
         if member.process is None:
             await self._await(node, self._unconnected, START_TIMEOUT_S)
-        for service in self._services if member.process is not None else self._services[:1]:
-            self._proxies.retarget(node, at.host, at.port(service), service)
         self._serving.add(node)
 
     async def pause(self, node: NodeId) -> None:
@@ -386,6 +400,8 @@ class OwnSystem(Proxied, Damaged):
             async with asyncio.timeout(CONNECT_MAX_S):
                 _, writer = await asyncio.open_connection(at.host, at.port())
         except OSError as error:
+            if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
+                raise
             why = f": {error}" if str(error) else ""
             return f"nothing listens on {at.host}:{at.port()}{why}"
         writer.close()
@@ -401,7 +417,7 @@ class OwnSystem(Proxied, Damaged):
                 await look()
                 await pause(LOOK_INTERVAL_S)
 
-        self._watching.append(asyncio.get_running_loop().create_task(watch()))
+        self._watching.append(in_background(watch()))
 
     async def _follow_leader(self) -> None:
         self._leader = await self.leader() or self._leader
@@ -469,6 +485,10 @@ class OwnSystem(Proxied, Damaged):
             prefix = f"{self._directory.parent.name}-"
             node = replace(node, host=host, ports={self._services[0]: port}, prefix=prefix)
         self._members[name] = Member(self.theirs, node, process)
+        # The proxies lead to these ports even while the node is down.  A node that starts may look
+        # for itself at its advertised address at once, long before we see that it listens.
+        for service, port in node.ports.items():
+            self._proxies.retarget(name, node.host, port, service)
 
     def _process(self, node: Node, command: list[str]) -> ChildProcess:
         options = {
@@ -494,7 +514,8 @@ class OwnSystem(Proxied, Damaged):
         }
 
     def _died(self, death: Death) -> None:
-        self._ended(NodeId(death.name))
+        self._serving.discard(death.name)
+        _require_launched(death.name, death.last_log_lines)
         if self._has_refused(death):
             return
         if self.on_death is None:
@@ -502,6 +523,13 @@ class OwnSystem(Proxied, Damaged):
         else:
             damaged = " (its files are damaged)" * self._files[NodeId(death.name)].damaged
             self.on_death(death.name, describe(death.status) + damaged, death.last_log_lines)
+
+
+def _require_launched(node: str, lines: Sequence[str]) -> None:
+    """Raise ``OutOfControl`` if the last log lines of a node blame its end on our launcher."""
+    for line in lines:
+        if CANNOT in line:
+            raise OutOfControl(f"cannot run {node}:{line.partition(CANNOT)[2]}")
 
 
 def _hand_over(directory: Path, user: str) -> None:
@@ -522,57 +550,3 @@ def _hand_over(directory: Path, user: str) -> None:
             f"--store: the user {user!r}, who runs the nodes, cannot access {directory}; choose a"
             " directory that every user can access, such as /tmp/runs"
         ) from error
-
-
-class ClockedOwnSystem(OwnSystem):
-    """A user's system whose nodes can also have wrong clocks, by means of libfaketime."""
-
-    def __init__(
-        self,
-        system: System,
-        nodes: int,
-        directory: Path,
-        rng: random.Random,
-        *,
-        contact: Contact = Contact.PINNED,
-        workload: str = "",
-        recorder: Path | None = None,
-        library: Path,
-    ) -> None:
-        """Set the system up as the base class does; ``library`` is the path of libfaketime."""
-        super().__init__(
-            *(system, nodes, directory, rng), contact=contact, workload=workload, recorder=recorder
-        )
-        self._library = library
-        self._clocks: dict[NodeId, FakeTime] = {}
-
-    def _environment(self, node: Node) -> Mapping[str, str]:
-        clock = FakeTime(self._library, node.directory / "faketime.rc")
-        self._clocks[NodeId(node.name)] = clock
-        others = super()._environment(node)
-        preloaded = [each["LD_PRELOAD"] for each in (others, clock.environment) if each]
-        return {**others, **clock.environment, "LD_PRELOAD": ":".join(preloaded)}
-
-    async def start(self, *nodes: NodeId) -> None:
-        problem = "cannot inject clock faults into {} with libfaketime"
-        try:
-            await super().start(*nodes)
-        except ProcessFailed as failure:
-            if CLASH in str(failure):
-                why = "the program does not start, because libfaketime clashes with jemalloc"
-                raise UnsupportedFault(f"{problem.format(' and '.join(nodes))}: {why}") from failure
-            if isinstance(failure.__cause__, NotReady) and not self._is_set_up:
-                hint = "some programs hang with libfaketime, so try a run without clock faults"
-                raise ProcessFailed(f"{failure}\n{hint}") from failure
-            raise
-        await self._require_library(nodes, "libfaketime", problem)
-
-    async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
-        self._clocks[node].impose(condition)
-        return await self._clocks[node].read_back()
-
-    async def lift_from_clock(self, node: NodeId, condition: ClockCondition) -> None:
-        self._clocks[node].lift(condition)
-
-    async def heal_clock(self, node: NodeId) -> None:
-        self._clocks[node].heal()

@@ -7,6 +7,7 @@ their own (``UserLoop``).  A thread that blocks forever is abandoned, and ends w
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import logging
 import queue
 import sys
@@ -157,6 +158,8 @@ class UserLoop:
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
         self._is_over = False
+        self._tasks: set[asyncio.Task[object]] = set()
+        """The unfinished tasks.  The loop itself refers to them only weakly; see ``_end_all``."""
         self._thread.start()
 
     async def run(self, function: Callable[..., Awaitable[Answer]], *arguments: object) -> Answer:
@@ -167,7 +170,7 @@ class UserLoop:
         Raises:
             Raised: The function raised any exception.
         """
-        future = asyncio.run_coroutine_threadsafe(_caught(function, arguments), self._loop)
+        future = asyncio.run_coroutine_threadsafe(self._caught(function, arguments), self._loop)
         answer = await asyncio.wrap_future(future)
         if isinstance(answer, Raised):
             raise answer
@@ -198,6 +201,19 @@ class UserLoop:
         await asyncio.to_thread(self._thread.join, 2 * ENDING_MAX_S)
         return blocked_at(self._thread)
 
+    async def _caught(
+        self, function: Callable[..., Awaitable[Answer]], arguments: Iterable[object]
+    ) -> _Answered[Answer] | Raised:
+        task = asyncio.current_task()
+        assert task is not None
+        self._tasks.add(task)
+        try:
+            return _Answered(await function(*arguments))
+        except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
+            return _raised(error, function)
+        finally:
+            self._tasks.discard(task)
+
     def _serve(self) -> None:
         while not self._is_over:
             self._try(self._loop.run_forever)
@@ -216,15 +232,6 @@ class _Answered(Generic[Answer]):
         self.value = value
 
 
-async def _caught(
-    function: Callable[..., Awaitable[Answer]], arguments: Iterable[object]
-) -> _Answered[Answer] | Raised:
-    try:
-        return _Answered(await function(*arguments))
-    except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
-        return _raised(error, function)
-
-
 async def _nothing() -> None: ...
 
 
@@ -237,6 +244,11 @@ async def _end_all() -> None:
         task.cancel()
     if tasks:
         await asyncio.wait(tasks, timeout=ENDING_MAX_S)
+    # Python throws GeneratorExit into a coroutine that it frees, even while it shuts down.  One
+    # that has swallowed its cancellation swallows that, too, and then spins in whichever thread
+    # freed it.  So it must never be freed.
+    for task in asyncio.all_tasks() - {asyncio.current_task()}:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(task))
 
 
 @contextmanager

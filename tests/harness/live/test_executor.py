@@ -1,4 +1,4 @@
-"""A call gets an outcome even if its client raises; a fault that cannot be injected is noted."""
+"""A call gets an outcome even if it never returns; a fault whose node is gone is noted."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Self, cast
 
-import grpc
 import pytest
 
 from hearsay.harness.driver.driver import Driver, DriverOptions, FaultTime
@@ -28,19 +27,6 @@ from hearsay.system_under_test import names
 from hearsay.system_under_test.names import MS
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.workloads.generators.base import Sequence
-
-SENT_AND_BROKEN: tuple[Callable[[], BaseException], ...] = (
-    AssertionError,
-    lambda: OSError(104, "connection reset by peer"),
-    lambda: BrokenPipeError("broken stream"),
-    lambda: EOFError("end of stream"),
-    lambda: TimeoutError("deadline exceeded"),
-    lambda: ValueError("bad answer"),
-    lambda: KeyError("field"),
-    lambda: RuntimeError("event loop"),
-    lambda: MemoryError("no memory"),
-    lambda: grpc.RpcError("UNAVAILABLE"),
-)
 
 
 class Client:
@@ -86,7 +72,7 @@ class System:
         return self.nodes[0]
 
     async def kill(self, node: names.NodeId) -> None:
-        raise ProcessFailed(f"{node} will not die")
+        raise ProcessFailed(f"{node} is not running")
 
     async def start(self, node: names.NodeId) -> None:
         del node
@@ -139,16 +125,9 @@ async def campaign(
     return read, history_of(read)
 
 
-@pytest.mark.parametrize("error", SENT_AND_BROKEN, ids=lambda make: type(make()).__name__)
-async def test_whatever_a_client_raises_the_call_is_indeterminate_and_keeps_the_error(
-    tmp_path: Path, error: Callable[[], BaseException]
-) -> None:
-    _, history = await campaign(tmp_path / "j", [Write("k", 1), Write("k", 2)], error)
-    assert len(history.ops) >= 2
-    for op in history.ops:
-        assert isinstance(op.outcome, Indeterminate)
-        assert type(error()).__name__ in op.outcome.reason
-    assert len({op.process for op in history.ops}) == len(history.ops)
+async def test_an_exception_of_our_own_client_ends_the_run(tmp_path: Path) -> None:
+    with pytest.raises(KeyError):
+        await campaign(tmp_path / "j", [Write("k", 1)], KeyError)
 
 
 async def test_a_client_that_is_cancelled_leaves_its_call_indeterminate(tmp_path: Path) -> None:
@@ -158,14 +137,14 @@ async def test_a_client_that_is_cancelled_leaves_its_call_indeterminate(tmp_path
 
 async def test_every_client_that_is_opened_is_closed(tmp_path: Path) -> None:
     Client.opened = Client.closed = 0
-    await campaign(tmp_path / "j", [Write("k", 1), Write("k", 2)], OSError)
+    await campaign(tmp_path / "j", [Write("k", 1), Write("k", 2)], asyncio.CancelledError)
     assert Client.opened == Client.closed > 2
 
 
 async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path: Path) -> None:
     journal, history = await campaign(tmp_path / "j", [Write("k", 1)], None)
     notes = [event.text for event in journal.events if isinstance(event, Note)]
-    assert any("fault 0 failed" in text and "n0 will not die" in text for text in notes)
+    assert any("fault 0 failed" in text and "n0 is not running" in text for text in notes)
     assert not any(isinstance(event, FaultBegan) for event in journal.events)
     assert all(isinstance(op.outcome, Ok) for op in history.ops)
     assert [event.settled for event in journal.events if isinstance(event, Settled)] == [True]

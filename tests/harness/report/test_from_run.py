@@ -81,7 +81,7 @@ def test_a_report_that_cannot_be_written_leaves_the_verdict(
 def test_a_run_in_a_read_only_store_gets_its_verdict(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def read_only(path: Path, _: object) -> None:
+    def read_only(path: Path, *_: object) -> None:
         raise OSError(errno.EROFS, "Read-only file system", str(path))
 
     _, run, _ = stored

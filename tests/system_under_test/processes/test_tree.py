@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.errors import OutOfControl
 from hearsay.system_under_test.processes.tree import TreeProcess
 
 # A parent, a child with its own session, like PostgreSQL's, and a daemon whose parent has ended.
@@ -94,5 +94,5 @@ def test_a_process_that_has_ended_has_no_tree_and_its_number_is_not_signalled() 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may signal everybody")
 def test_a_process_that_is_not_ours_is_an_error_that_names_it() -> None:
     (init,) = tree.living(1)[:1]
-    with pytest.raises(ProcessFailed, match="SIGCONT to process 1 "):
+    with pytest.raises(OutOfControl, match="SIGCONT to process 1 "):
         tree.send([init], signal.SIGCONT)

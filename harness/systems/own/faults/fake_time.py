@@ -22,6 +22,7 @@ from hearsay.system_under_test.control import Evidence
 from hearsay.system_under_test.machine import Bumped, ClockCondition, Drifting, Skewed, Strobing
 from hearsay.system_under_test.names import PPM
 from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.background import in_background
 
 LIBRARY: Final = "faketime/libfaketimeMT.so.1"
 PLACES: Final = ("/usr/lib", "/usr/lib/*-linux-gnu", "/usr/local/lib", "/usr/lib64")
@@ -103,7 +104,7 @@ class FakeTime:
         if isinstance(condition, Bumped | Skewed):
             held.ahead_ns = condition.offset_ns
         elif isinstance(condition, Strobing):
-            held.strobe = asyncio.get_running_loop().create_task(self._strobe(held, condition))
+            held.strobe = in_background(self._strobe(held, condition))
         self._write()
 
     def lift(self, condition: ClockCondition) -> None:

@@ -147,7 +147,7 @@ class System(abc.ABC):
         That address belongs to a proxy in front of the node.  If this method raises an error of
         your client library or of the network, nothing was sent, and the call that needed the client
         has failed.  A call that takes longer than ``--timeout``, connecting included, is
-        indeterminate.
+        indeterminate; but connecting then goes on for up to 15 s, and later calls use the client.
         """
 
     def ready(self, node: Node) -> object:

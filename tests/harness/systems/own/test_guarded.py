@@ -18,7 +18,7 @@ import pytest
 from hearsay.harness.systems.own import client as guarded_client
 from hearsay.harness.systems.own import guarded as guarded_system
 from hearsay.harness.systems.own import user_code
-from hearsay.harness.systems.own.client import GuardedClient
+from hearsay.harness.systems.own.client import Connections, GuardedClient, RoutedClient
 from hearsay.harness.systems.own.first_calls import FIRST_CALLS
 from hearsay.harness.systems.own.guarded import GuardedSystem
 from hearsay.harness.systems.own.interface.node import Node
@@ -35,6 +35,7 @@ from hearsay.histories.call import (
     Read,
     Write,
 )
+from tests.processes import python
 
 NODE = Node(name="n0", ports={"client": 1}, directory=Path())
 HERE = Path(__file__).name
@@ -350,6 +351,90 @@ async def test_whoever_gives_up_a_call_need_not_wait_for_it() -> None:
         call.cancel()
         with pytest.raises(asyncio.CancelledError):
             await call
+
+
+class SlowToConnect(Theirs):
+    """A system whose ``connect`` counts its calls, and returns only once ``may`` is set."""
+
+    def __init__(self, *, is_async: bool) -> None:
+        super().__init__()
+        self.is_async, self.may, self.connects = is_async, threading.Event(), 0
+
+    def connect(self, node: Node) -> Any:
+        del node
+        self.connects += 1
+        return asyncio.to_thread(self.wait) if self.is_async else self.wait()
+
+    def wait(self) -> Theirs:
+        self.may.wait()
+        return self
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+async def test_a_slow_connection_outlives_the_calls_that_time_out_waiting_for_it(
+    is_async: bool,
+) -> None:
+    theirs, unfinished = SlowToConnect(is_async=is_async), list[Connections]()
+    sent: list[str] = []
+    theirs.hooks["call"] = lambda: (sent.append("call"), Ok((1,)))[1]  # type: ignore[func-returns-value]
+    async with guarded(theirs) as system:
+        *retired, last = (
+            RoutedClient(system, {"n0": NODE}, {"n0"}, lambda: "n0", unfinished) for _ in range(3)
+        )
+        for process in retired:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(process.call(Write("x", 1)), 0.01)
+            await process.close()
+        theirs.may.set()
+        assert await last.call(Read("x")) == Ok((1,))
+        await last.close()
+    assert (theirs.connects, sent, unfinished) == (1, ["call"], [])
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+async def test_a_connection_that_never_comes_is_given_up(
+    monkeypatch: pytest.MonkeyPatch, is_async: bool
+) -> None:
+    monkeypatch.setattr(guarded_client, "CONNECT_MAX_S", 0.01)
+    theirs = SlowToConnect(is_async=is_async)
+    async with guarded(theirs) as system:
+        client = GuardedClient(system, NODE)
+        assert await client.call(Read("x")) == Failed("no connection within 0.01 s")
+        monkeypatch.undo()
+        blocked, theirs.may = theirs.may, threading.Event()
+        theirs.may.set()
+        assert await client.call(Read("x")) == Ok((1,))
+        blocked.set()
+
+
+DEAF = """
+import asyncio, gc
+from hearsay.harness.systems.own import user_code
+
+async def deaf():
+    while True:
+        try:
+            await asyncio.get_running_loop().create_future()
+        except BaseException:
+            pass
+
+async def main():
+    loop = user_code.UserLoop()
+    try:
+        await asyncio.wait_for(loop.run(deaf), 0.1)
+    except TimeoutError:
+        await asyncio.to_thread(gc.collect)
+    await loop.close()
+
+user_code.ENDING_MAX_S = 0.1
+asyncio.run(main())
+gc.collect()
+print("ended")
+"""
+
+
+def test_code_that_swallows_every_cancellation_keeps_no_process_from_ending() -> None:
+    assert python("-c", DEAF) == "ended\n"
 
 
 async def test_what_blocks_the_event_loop_is_named_and_nobody_else_is_blocked(

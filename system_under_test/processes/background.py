@@ -1,0 +1,17 @@
+"""Start tasks that nobody awaits, without losing their errors."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from typing import Any
+
+
+def in_background(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    """Run ``work`` as a task; if it raises, the event loop's exception handler gets the error.
+
+    Left to itself, asyncio reports the error only when nobody refers to the task any more.
+    """
+    task = asyncio.get_running_loop().create_task(work)
+    task.add_done_callback(lambda ended: ended.cancelled() or ended.result())
+    return task
