@@ -74,6 +74,8 @@ _OBJECTS: Final = {
     "impossible-sum": "a counter's value must be the sum of a subset of the attempted additions",
     "unexpected-element": "a read may find only elements that some client added",
     "lost-element": "an element must not be lost once its addition was acknowledged or seen",
+    "lasting-loss": "the final reads must show every change that was acknowledged",
+    "premature-read": "a value must not be read before its write has begun",
     "stale-read": "once the addition of an element is acknowledged or seen, every later read must "
     "find it",
     "duplicated-element": "an element that was added once must not be found twice",
@@ -94,8 +96,8 @@ _OBJECTS: Final = {
     "torn-batch": "the entries of a batch must be consecutive in the log",
     "out-of-order": "if entry B is sent after entry A was acknowledged, B must come after A in the "
     "log",
-    "lost-write": "if a message is polled, all earlier acknowledged messages of that log must be "
-    "polled too",
+    "lost-write": "a consumer that has polled past an acknowledged message, or to the end of its "
+    "log, must have got it",
     "duplicate": "a message that was sent once may have only one offset",
     "inconsistent-offsets": "an offset may hold only one message",
     "unexpected-message": "a poll may return only messages that some client sent",

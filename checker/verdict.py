@@ -126,12 +126,14 @@ class Invalid:
     """The verdict that a rule was broken.
 
     ``note`` is a remark about the anomalies as a whole. ``more`` is the number of further anomalies
-    that were found but left out of ``anomalies``.
+    that were found but left out of ``anomalies``. ``loss`` counts what is gone for good, if
+    anything: "57 of 738 acknowledged additions lost".
     """
 
     anomalies: tuple[Anomaly, ...]
     note: str = ""
     more: int = 0
+    loss: str = ""
 
     def __post_init__(self) -> None:
         assert self.anomalies, "an invalid verdict needs at least one anomaly"
@@ -175,6 +177,13 @@ def concluded(found: Sequence[Anomaly], observed: Observations, note: str = "") 
         )
     counted = counted_phrase(observed.used, observed.what)
     return Valid(observed, _listed(counted, note, observed.left_out_in_words))
+
+
+def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:
+    """Return ``verdict`` with its count of lost changes; ``what`` is a plural: "additions"."""
+    if not lost or not isinstance(verdict, Invalid):
+        return verdict
+    return replace(verdict, loss=f"{lost:,} of {acknowledged:,} acknowledged {what} lost")
 
 
 def leaving_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
@@ -222,7 +231,7 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
     unknowns: list[Inconclusive] = []
     valid: list[Valid] = []
     consequences: list[str] = []
-    uncarried = 0
+    uncarried, loss = 0, ""
     for verdict in verdicts:
         match verdict:
             case Valid():
@@ -231,13 +240,14 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
                 anomalies.extend(found)
                 consequences.append(note)
                 uncarried += more
+                loss = loss or verdict.loss
             case Inconclusive():
                 unknowns.append(verdict)
             case _:
                 assert_never(verdict)
     if anomalies:
         in_time = tuple(sorted(anomalies, key=by_time))
-        return Invalid(in_time, _listed(*consequences), uncarried)
+        return Invalid(in_time, _listed(*consequences), uncarried, loss)
     if unknowns:
         return min(unknowns, key=lambda unknown: unknown.cause is not Cause.CHECKER_CRASHED)
     if not valid:

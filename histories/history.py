@@ -95,7 +95,7 @@ class History:
 
     ``last_reads_from`` is when clients began their final reads, after all faults were
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
-    one of our runs: then all reads count as final.
+    one of our runs; see ``hearsay.histories.ending``.
 
     ``initial`` is what the objects held before the first operation; see ``with_beginning``.
     """

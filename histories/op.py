@@ -30,7 +30,8 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     3. A process has at most one op in flight.
     4. ``index`` is the position in invocation order, counted from 0.
 
-    ``node`` is the node that was asked last, or "" if that is unknown.
+    ``node`` is the node that was asked last, or "" if that is unknown. ``final`` is true if
+    another tool's file marks the call as a final read.
 
     In other tools' files a process may go on after a time-out. The timed-out call may still act at
     any later time, so it gets a process of its own, and ``left_by`` names the process that made it.
@@ -44,6 +45,7 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     invoked: Nanos
     completed: Nanos
     node: str = ""
+    final: bool = False
     left_by: ProcessId | None = None
 
     @property

@@ -41,7 +41,7 @@ class Workload(Protocol):
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         """Return the generator of the final reads, which are made after all faults were healed.
 
-        ``calls`` are the latest calls of the main phase, oldest first.
+        ``calls`` are all calls of the run so far, oldest first.
         """
 
     def to_request(self, call: Call) -> Request: ...

@@ -2,8 +2,8 @@
 
 Each message is an element that a client adds to a set. Clients read the set from any node. That
 node may be behind, so an element may appear late, or show at one node but not yet at another. After
-some calls, clients move on to a new set.  At the end, once all faults are healed, every client
-reads every set.
+some calls, clients move on to a new set.  At the end, once all faults are healed, every set is read
+from every node.
 
 Finds: elements that are missing for good although they were acknowledged or seen, elements that
 nobody added, and duplicates.
@@ -29,9 +29,9 @@ from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.client import request_of
 from hearsay.workloads.generators.base import Generator
-from hearsay.workloads.generators.combinators import each_when_settled
 from hearsay.workloads.generators.draws import draws_from
-from hearsay.workloads.keyed import MixOptions, keyed_calls, reads_and
+from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.keyed import Duplicates, MixOptions, keyed_calls, keys_of, reads_and
 from hearsay.workloads.options import option
 
 
@@ -41,6 +41,9 @@ class BroadcastOptions:
 
     reads_percent: int = option(40, "percentage of reads", most=100)
     calls_per_set: int = option(400, "number of calls on a set before a new set is used", least=1)
+    duplicates: Duplicates = option(
+        Duplicates.FORBIDDEN, "checker's rule for messages that one read lists more than once"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,16 +65,14 @@ class Broadcast:
         return keyed_calls(mix, partial(call, mix), draws_from(rng))
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        # Read every set once more: elements that its last reader missed would otherwise seem lost.
-        count = max((int(call.key[1:]) + 1 for call in calls), default=0)
-        return each_when_settled([Read(f"k{number}") for number in range(count)])
+        return read_all(map(Read, keys_of(calls)), may_lag=True)
 
     def to_request(self, call: Call) -> Request:
         return request_of(call, Consistency.LOCAL)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (
-            SetFullChecker(linearizable=False),
+            SetFullChecker(may_repeat=self.options.duplicates is Duplicates.ALLOWED),
             VacuityChecker(acknowledged_min=50, observed_min=10, concurrency_min=2),
         )
 

@@ -16,7 +16,7 @@ from typing import Final
 from hearsay.checker.by_workload.orders import CausalReverseChecker
 from hearsay.histories.formats.forms.orders import Presence
 from hearsay.workloads.keyed import KeyedWorkload
-from hearsay.workloads.long_fork import LongForkOptions, group_call, read_groups
+from hearsay.workloads.long_fork import LongForkOptions, group_call
 
 WORKLOAD: Final = KeyedWorkload(
     name="causal-reverse",
@@ -24,5 +24,4 @@ WORKLOAD: Final = KeyedWorkload(
     call=group_call,
     objects=Presence(),
     judges=(CausalReverseChecker(),),
-    last=read_groups,
 )

@@ -44,6 +44,7 @@ WORKLOAD: Final = KeyedWorkload(
     options=CounterOptions(ops_per_key=100),
     call=_call,
     objects=Counters(),
-    judges=(LinearizabilityChecker(Counter()),),
-    eventual=(CounterChecker(),),
+    judges=lambda options: (
+        CounterChecker() if options.converges else LinearizabilityChecker(Counter()),
+    ),
 )

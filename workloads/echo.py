@@ -26,9 +26,9 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
     return Txn(key.name, (Write(key.name, key.unique), Read(key.name)))
 
 
-def _last(calls: Iterable[Call], keys_max: int) -> Generator:
+def _last(calls: Iterable[Call]) -> Generator:
     """Return the generator of the final phase: every worker makes one more echo."""
-    del calls, keys_max
+    del calls
     return EachWorker(once(Txn("last", (Write("last", 1), Read("last")))))
 
 

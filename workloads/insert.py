@@ -15,14 +15,12 @@ reads, which serializability allows. To find those, check the same history with 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
 from hearsay.checker.by_workload.insert import InsertChecker
 from hearsay.histories.call import Append, Call, Read, Txn
 from hearsay.histories.formats.forms.transactions import LISTS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import EachWorker, Generator, Sequence
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 
 
@@ -36,17 +34,10 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
     return Txn(key.name, (*_look(key.name), Append(cell, key.unique)))
 
 
-def _look_again(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker reads both lists of each recent key (k0.a and k0.b)."""
-    recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
-    return EachWorker(Sequence(tuple(Txn(key, _look(key)) for key in tuple(recent)[:keys_max])))
-
-
 WORKLOAD: Final = KeyedWorkload(
     name="insert",
     options=KeyOptions(keys_active=3, ops_per_key=4),
     call=_call,
     objects=LISTS,
     judges=(InsertChecker(),),
-    last=_look_again,
 )

@@ -3,19 +3,20 @@
 Each message is sent once, and the answer gives its offset.  A consumer polls a log from where it
 stopped, at whichever node it talks to, so it may see messages late.
 
-Finds: acknowledged messages that are never polled although later ones are (lost-write), messages at
-two offsets (duplicate), offsets with two messages (inconsistent-offsets), consumers that skip
-messages (poll-skip) or get them again (nonmonotonic-poll), producers whose messages change places
-(nonmonotonic-send), and refused messages that are polled (G1a).
-Misses: messages lost from the end of a log, which cannot be told from late ones; the verdict only
-notes their number.  In histories from other tools, the check also ignores cycles of writes across
-logs (G0), which Kafka allows; --workload log finds those.
+Finds: acknowledged messages that are never polled, although later ones are or the log is polled to
+its end (lost-write), messages at two offsets (duplicate), offsets with two messages
+(inconsistent-offsets), consumers that skip messages (poll-skip) or get them again
+(nonmonotonic-poll), producers whose messages change places (nonmonotonic-send), and refused
+messages that are polled (G1a).
+Misses: how late a message appears.  In histories from other tools, the check also ignores cycles of
+writes across logs (G0), which Kafka allows; --workload log finds those.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Final
 
 from hearsay.checker.by_workload.kafka import KafkaChecker
@@ -26,13 +27,12 @@ from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.workloads.generators.base import (
     Completion,
     Context,
-    EachWorker,
     Generator,
     Invoke,
-    Sequence,
     Step,
 )
-from hearsay.workloads.keyed import Key, KeyedCalls, KeyedWorkload, MixOptions
+from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.keyed import Key, KeyedCalls, KeyedWorkload, MixOptions, keys_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,11 +79,9 @@ def _call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Cal
     return Txn(key.name, (Poll(key.name) if polls else Send(key.name, key.unique),))
 
 
-def poll_all(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker polls the most recently used logs from offset 0."""
-    recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
-    polls = (Txn(key, (Poll(key, 0),)) for key in tuple(recent)[:keys_max])
-    return EachWorker(Sequence(tuple(polls)))
+def poll_all(calls: Iterable[Call], *, may_lag: bool = False) -> Generator:
+    """Return the final reads: every log is polled at every node, from offset 0 to its end."""
+    return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=may_lag)
 
 
 WORKLOAD: Final = KeyedWorkload(
@@ -93,6 +91,6 @@ WORKLOAD: Final = KeyedWorkload(
     objects=Logs(),
     judges=(KafkaChecker(),),
     around=Consumers,
-    last=poll_all,
+    last=partial(poll_all, may_lag=True),
     reads=Consistency.LOCAL,
 )

@@ -28,7 +28,6 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.formats.form import Form
-from hearsay.histories.formats.forms.final import FinalReads
 from hearsay.histories.op import ProcessId
 from hearsay.system_under_test.gossip_raft.core.client_session import Request
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
@@ -37,14 +36,12 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    EachWorker,
     Generator,
     Invoke,
-    Sequence,
     Step,
 )
-from hearsay.workloads.generators.combinators import each_when_settled
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
+from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
 
 
@@ -68,7 +65,6 @@ class KeyOptions:
     key_distribution: KeyDistribution = option(
         KeyDistribution.UNIFORM, "distribution of calls over the keys in use"
     )
-    final_keys_max: int = option(10, "number of recent keys that are read at the end", least=1)
 
     @property
     def converges(self) -> bool:
@@ -99,6 +95,22 @@ class ConvergentOptions(MixOptions):
     @property
     def converges(self) -> bool:
         return self.consistency is Promise.EVENTUAL
+
+
+class Duplicates(Enum):
+    """The rule for elements that a system delivers more than once."""
+
+    FORBIDDEN = "forbidden"
+    ALLOWED = "allowed"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetOptions(ConvergentOptions):
+    """The options of sets."""
+
+    duplicates: Duplicates = option(
+        Duplicates.FORBIDDEN, "checker's rule for elements that one read lists more than once"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,13 +204,13 @@ def pick(distribution: KeyDistribution, count: int, number: int) -> int:
             assert_never(distribution)
 
 
-def read_recent(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of final reads: every worker reads the last ``keys_max`` keys used."""
-    return EachWorker(Sequence(_recent(calls, keys_max)))
+def keys_of(calls: Iterable[Call]) -> tuple[str, ...]:
+    """Return the keys of ``calls``, each once, the most recently used first."""
+    return tuple(dict.fromkeys(call.key for call in reversed(tuple(calls))))
 
 
-def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
-    """Return a read of each of the last ``keys_max`` keys in ``calls``, latest first.
+def _reads_of(calls: Iterable[Call]) -> tuple[Call, ...]:
+    """Return a read of each key in ``calls``, latest first.
 
     Transactions are filed under a group key. If those under k0 touched k0.0 and k0.1, the "read of
     k0" is one transaction that reads both k0.0 and k0.1.
@@ -210,7 +222,7 @@ def _recent(calls: Iterable[Call], keys_max: int) -> tuple[Call, ...]:
     return tuple(
         Txn(key, tuple(map(Read, sorted(parts)))) if parts else Read(key)
         for key, parts in used.items()
-    )[:keys_max]
+    )
 
 
 _LOW: Final = 2**32 - 1
@@ -227,11 +239,11 @@ class KeyedWorkload(Generic[Chosen]):
     Attributes:
         call: Makes the next call on a key: a ``MakeCall`` with the options as first argument.
         objects: The form for reading and writing this workload's histories in other tools' files.
-        judges: The checkers, in addition to ``VacuityChecker``.
-        eventual: The checkers that replace ``judges`` when testing for eventual consistency.
+        judges: The checkers in addition to ``VacuityChecker``, or a function that chooses them by
+            the options.
         around: Wraps the main generator, for example to add a release after each lock acquisition.
-        last: Builds the generator of final reads. Its arguments are the run's latest calls and
-            the maximum number of keys to read.
+        last: Builds the generator of final reads. Its argument is the run's calls. If it is
+            ``None``, every key is read.
         reads: The consistency that reads ask for.
         observed_min: The run is inconclusive if it has fewer observations than this.
         acknowledged_min: The run is inconclusive if fewer operations than this are answered.
@@ -241,27 +253,25 @@ class KeyedWorkload(Generic[Chosen]):
     options: Chosen
     call: Callable[[Chosen, Key, ProcessId, int], Call]
     objects: Form
-    judges: tuple[Checker, ...]
-    eventual: tuple[Checker, ...] = ()
+    judges: tuple[Checker, ...] | Callable[[Chosen], tuple[Checker, ...]]
     around: Callable[[KeyedCalls], Generator] = lambda calls: calls
-    last: Callable[[Iterable[Call], int], Generator] = read_recent
+    last: Callable[[Iterable[Call]], Generator] | None = None
     reads: Consistency = Consistency.LINEARIZABLE
     observed_min: int = 10
     acknowledged_min: int = 50
 
     @property
     def form(self) -> Form:
-        return FinalReads(self.objects) if self.options.converges else self.objects
+        return self.objects
 
     def generator(self, rng: random.Random) -> Generator:
         make = partial(self.call, self.options)
         return self.around(keyed_calls(self.options, make, draws_from(rng)))
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        keys_max = self.options.final_keys_max
-        if isinstance(self.options, ConvergentOptions) and self.options.converges:
-            return each_when_settled(_recent(calls, keys_max))
-        return self.last(calls, keys_max)
+        if self.last is not None:
+            return self.last(calls)
+        return read_all(_reads_of(calls), may_lag=self.options.converges)
 
     def to_request(self, call: Call) -> Request:
         return request_of(call, self.reads)
@@ -274,7 +284,8 @@ class KeyedWorkload(Generic[Chosen]):
             observed_min=1 if converges else self.observed_min,
             concurrency_min=2,
         )
-        return (*(self.eventual if converges else self.judges), enough)
+        judges = self.judges if isinstance(self.judges, tuple) else self.judges(self.options)
+        return (*judges, enough)
 
 
 def reads_and(

@@ -110,9 +110,9 @@ def _call(options: LockOptions, key: Key, process: ProcessId, number: int) -> Ca
     return Acquire(key.name, process)
 
 
-def _one_more(calls: Iterable[Call], keys_max: int) -> Generator:
+def _one_more(calls: Iterable[Call]) -> Generator:
     """Return a generator that acquires one fresh lock. Locks have no read for the final phase."""
-    del calls, keys_max
+    del calls
     return Sequence((Acquire("final", "final"),))
 
 

@@ -34,21 +34,17 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    EachWorker,
     Generator,
     Invoke,
     Phases,
-    Repeat,
     Step,
     once,
 )
 from hearsay.workloads.generators.combinators import (
-    LAST_READS,
-    LAST_READS_APART,
-    Delay,
     UntilOk,
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
+from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
 
 LOG: Final = "log"
@@ -86,9 +82,8 @@ class LogWorkload:
         sent = max((_last(call) for call in calls if isinstance(call, Txn)), default=0)
         only_appends = LogOptions(batch_max=1, reads_percent=0, empty_percent=0)
         last = UntilOk(LogCalls(only_appends, Draws(0), sent))
-        reads = Delay(LAST_READS_APART, Repeat(once(Read(LOG)), LAST_READS))
         # The driver repeats the first call until the cluster has recovered, so it must be a read.
-        return Phases((once(Read(LOG)), last, EachWorker(reads)))
+        return Phases((once(Read(LOG)), last, read_all([Read(LOG)], may_lag=True)))
 
     def to_request(self, call: Call) -> Request:
         match call:

@@ -12,7 +12,6 @@ group (see the workloads bank and append).
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -20,7 +19,6 @@ from hearsay.checker.by_workload.orders import LongForkChecker
 from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.forms.transactions import REGISTERS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import EachWorker, Generator, Sequence
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 from hearsay.workloads.options import option
 
@@ -63,22 +61,10 @@ def _snapshot(group: str, registers: int) -> Txn:
     return Txn(group, tuple(Read(_register(group, at)) for at in range(registers)))
 
 
-def read_groups(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker reads up to ``keys_max`` groups of registers.
-
-    It takes the groups that were most recently read in ``calls``, and reads each in one
-    transaction.
-    """
-    whole = [c for c in calls if isinstance(c, Txn) and len(c.micro) > 1]
-    latest = {call.key: call for call in reversed(whole)}
-    return EachWorker(Sequence(tuple(latest.values())[:keys_max]))
-
-
 WORKLOAD: Final = KeyedWorkload(
     name="long-fork",
     options=LongForkOptions(),
     call=group_call,
     objects=REGISTERS,
     judges=(LongForkChecker(),),
-    last=read_groups,
 )

@@ -62,7 +62,7 @@ class MiniWorkload:
         return MiniCalls(self.options, keys, draws_from(rng))
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        return read_written(calls, self.options.final_keys_max)
+        return read_written(calls)
 
     def to_request(self, call: Call) -> Request:
         return request_of(call, Consistency.LINEARIZABLE)

@@ -43,7 +43,7 @@ _ONE_COUNTER: Final[Mapping[str, Setting]] = {
 PEERS: Final[Mapping[str, PeerTest]] = MappingProxyType(
     {
         # Jepsen's and Elle's
-        "set": PeerTest("set", _EVENTUAL),
+        "set": PeerTest("set", {**_EVENTUAL, "duplicates": "allowed"}),
         "set-full": PeerTest("set-full", _EVENTUAL),
         "counter": PeerTest("counter", _EVENTUAL),
         "bank": PeerTest("bank", {"funds": "given"}),

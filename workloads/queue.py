@@ -1,8 +1,8 @@
 """Independent queues: elements are put in and taken out, and the queues are drained at the end.
 
 Every element is put in only once.  Both kinds of calls change the queue, so both go through the
-log.  Queues are replaced by new ones as the run goes on.  At the end the most recently used ones
-are emptied, which shows what was still in them.
+log.  Queues are replaced by new ones as the run goes on.  At the end all are emptied, which
+shows what was still in them.
 
 Finds: elements that are lost, duplicated, out of order, or were never put in.
 Misses: stale reads, since nothing is read without being taken.  A dequeue of unknown outcome may
@@ -29,7 +29,8 @@ from hearsay.workloads.generators.base import (
     Invoke,
     Step,
 )
-from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
+from hearsay.workloads.generators.final_reads import sampled
+from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions, keys_of
 from hearsay.workloads.options import option
 
 
@@ -68,10 +69,9 @@ def queue_call(options: QueueOptions, key: Key, process: ProcessId, number: int)
     return Enqueue(key.name, key.unique)
 
 
-def drained(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the generator of the final phase, which empties the last ``keys_max`` queues used."""
-    recent = dict.fromkeys(call.key for call in reversed(tuple(calls)))
-    return Drain(tuple(recent)[:keys_max])
+def drain_all(calls: Iterable[Call]) -> Generator:
+    """Return the generator of the final phase, which empties all queues."""
+    return Drain(sampled(keys_of(calls)))
 
 
 WORKLOAD: Final = KeyedWorkload(
@@ -80,5 +80,5 @@ WORKLOAD: Final = KeyedWorkload(
     call=queue_call,
     objects=Queues(),
     judges=(LinearizabilityChecker(Queue()),),
-    last=drained,
+    last=drain_all,
 )

@@ -29,13 +29,12 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    EachWorker,
     Generator,
     Invoke,
-    Sequence,
     Step,
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
+from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
 
 
@@ -48,9 +47,6 @@ class SequentialOptions:
     )
     reads_percent: int = option(
         50, "percentage of calls that are reads; each covers a group of registers", most=100
-    )
-    final_groups_max: int = option(
-        20, "number of groups of registers to read at the end of the run", least=1
     )
 
 
@@ -114,6 +110,10 @@ def _register(group: int, at: int) -> str:
     return f"g{group}.{at}"
 
 
+def _group(register: str) -> int:
+    return int(register[1:].partition(".")[0])
+
+
 def _reversed(group: int, registers: int) -> Txn:
     return Txn("", tuple(Read(_register(group, at)) for at in reversed(range(registers))))
 
@@ -130,8 +130,8 @@ class Sequential:
         return Trails(self.options, draws_from(rng))
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        reads = dict.fromkeys(call for call in reversed(tuple(calls)) if isinstance(call, Txn))
-        return EachWorker(Sequence(tuple(reads)[: self.options.final_groups_max]))
+        groups = {_group(call.key) for call in calls if isinstance(call, Write)}
+        return read_all(_reversed(group, self.options.registers) for group in sorted(groups)[::-1])
 
     def to_request(self, call: Call) -> Request:
         return request_of(call, Consistency.LINEARIZABLE)

@@ -14,18 +14,26 @@ from __future__ import annotations
 
 from typing import Final
 
+from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
-from hearsay.checker.models.sets import SetModel
+from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.histories.call import Add
 from hearsay.histories.formats.forms.containers import Sets
-from hearsay.workloads.keyed import ConvergentOptions, KeyedWorkload, reads_and
+from hearsay.workloads.keyed import Duplicates, KeyedWorkload, SetOptions, reads_and
+
+
+def _judges(options: SetOptions) -> tuple[Checker, ...]:
+    may_repeat = options.duplicates is Duplicates.ALLOWED
+    if options.converges:
+        return (SetChecker(may_repeat=may_repeat),)
+    return (LinearizabilityChecker(RepeatingSet() if may_repeat else SetModel()),)
+
 
 WORKLOAD: Final = KeyedWorkload(
     name="set",
-    options=ConvergentOptions(ops_per_key=100),
+    options=SetOptions(ops_per_key=100),
     call=reads_and(lambda key, _: Add(key.name, key.unique)),
     objects=Sets(),
-    judges=(LinearizabilityChecker(SetModel()),),
-    eventual=(SetChecker(),),
+    judges=_judges,
 )

@@ -17,13 +17,16 @@ from typing import Final
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.histories.call import Add
 from hearsay.histories.formats.forms.containers import Sets
-from hearsay.workloads.keyed import ConvergentOptions, KeyedWorkload, reads_and
+from hearsay.workloads.keyed import Duplicates, KeyedWorkload, SetOptions, reads_and
 
 WORKLOAD: Final = KeyedWorkload(
     name="set-full",
-    options=ConvergentOptions(keys_active=2, ops_per_key=400, concurrency_per_key_max=1000),
+    options=SetOptions(keys_active=2, ops_per_key=400, concurrency_per_key_max=1000),
     call=reads_and(lambda key, _: Add(key.name, key.unique)),
     objects=Sets(),
-    judges=(SetFullChecker(linearizable=True),),
-    eventual=(SetFullChecker(linearizable=False),),
+    judges=lambda options: (
+        SetFullChecker(
+            linearizable=not options.converges, may_repeat=options.duplicates is Duplicates.ALLOWED
+        ),
+    ),
 )

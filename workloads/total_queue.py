@@ -11,25 +11,14 @@ so it can hide the loss of one element.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
-from enum import Enum
 from typing import Final
 
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.histories.call import Call
 from hearsay.histories.formats.forms.containers import Queues
-from hearsay.workloads.generators.base import Generator
-from hearsay.workloads.keyed import KeyedWorkload
+from hearsay.workloads.keyed import Duplicates, KeyedWorkload
 from hearsay.workloads.options import option
-from hearsay.workloads.queue import Drain, QueueOptions, queue_call
-
-
-class Duplicates(Enum):
-    """The rule for elements that are dequeued more than once."""
-
-    FORBIDDEN = "forbidden"
-    ALLOWED = "allowed"
+from hearsay.workloads.queue import QueueOptions, drain_all, queue_call
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,24 +33,14 @@ class TotalQueueOptions(QueueOptions):
         Duplicates.FORBIDDEN, "checker's rule for elements that are dequeued more than once"
     )
 
-    @property
-    def converges(self) -> bool:
-        return self.duplicates is Duplicates.ALLOWED
-
-
-def _drain_all(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final generator, which empties all queues: an element left in would seem lost."""
-    del keys_max
-    count = max((int(call.key[1:]) + 1 for call in calls), default=0)
-    return Drain(tuple(f"k{number}" for number in range(count)))
-
 
 WORKLOAD: Final = KeyedWorkload(
     name="total-queue",
     options=TotalQueueOptions(),
     call=queue_call,
     objects=Queues(),
-    judges=(TotalQueueChecker(exactly_once=True),),
-    eventual=(TotalQueueChecker(),),
-    last=_drain_all,
+    judges=lambda options: (
+        TotalQueueChecker(exactly_once=options.duplicates is Duplicates.FORBIDDEN),
+    ),
+    last=drain_all,
 )

@@ -26,13 +26,12 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    EachWorker,
     Generator,
     Invoke,
-    Sequence,
     Step,
 )
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
+from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.keyed import KeyDistribution, pick
 from hearsay.workloads.options import option
 
@@ -75,7 +74,6 @@ class TxnOptions:
         "percentage of transactions that are made to abort (only in the workload append)",
         most=100,
     )
-    final_keys_max: int = option(20, "number of recent keys that are read at the end", least=1)
     history: Extent = option(
         Extent.WHOLE,
         "whole: the history has every write; partial: it lacks some, so reads may return unknown"
@@ -103,7 +101,7 @@ class TxnWorkload:
         return txn_calls(self.options, self.write, draws_from(rng))
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
-        return read_written(calls, self.options.final_keys_max)
+        return read_written(calls)
 
     def to_request(self, call: Call) -> Request:
         request = request_of(call, Consistency.LINEARIZABLE)
@@ -167,8 +165,8 @@ def txn_calls(options: TxnOptions, write: MakeWrite, draws: Draws) -> TxnCalls:
     return TxnCalls(options, write, keys, options.keys_active, draws)
 
 
-def read_written(calls: Iterable[Call], keys_max: int) -> Generator:
-    """Return the final reads: every worker reads the last ``keys_max`` keys that were written."""
+def read_written(calls: Iterable[Call]) -> Generator:
+    """Return the final reads: every key that was written is read at every node."""
     written = dict.fromkeys(
         step.key
         for call in reversed(tuple(calls))
@@ -176,8 +174,7 @@ def read_written(calls: Iterable[Call], keys_max: int) -> Generator:
         for step in call.micro
         if isinstance(step, Write | Append) and step.key != SPOILT
     )
-    keys = tuple(written)[:keys_max]
-    return EachWorker(Sequence(tuple(Txn(STORE, (Read(key),)) for key in keys)))
+    return read_all(Txn(STORE, (Read(key),)) for key in written)
 
 
 def _fresh(number: int) -> tuple[str, int]:

@@ -70,6 +70,13 @@ def anomaly(
     )
 
 
+def elements_of(value: Value) -> tuple[Value, ...]:
+    """Return the elements of a collection; nil has none, and any other value is its only one."""
+    if value is None:
+        return ()
+    return value if isinstance(value, tuple) else (value,)
+
+
 Seen: TypeAlias = tuple[tuple[str, Value], ...]
 """The keys that a transaction read, in the order of its reads, each with the value seen."""
 

@@ -19,6 +19,8 @@ import numpy as np
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.losses import with_losses
+from hearsay.checker.by_workload.origins import reads_without_origin
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Failed, Ok, Read, Value, Write, observes
 from hearsay.histories.columns import Int64s
@@ -56,16 +58,15 @@ class CausalChecker:
                     f"another operation writes the same value as {describe_op(repeated)}, so reads "
                     "do not reveal which of the two they saw",
                 )
-        found = list(order.out_of_thin_air())
         past, rest = order.pasts()
-        if rest:
-            found.append(order.cycle(rest))
-        else:
-            found += order.overwritten(past)
+        found = [order.cycle(rest)] if rest else list(order.overwritten(past))
+        # In a cycle, some value is always read before it was written.
+        found += () if rest else reads_without_origin(history)
         tally = Tally("reads that saw a value")
         tally.used = sum(observes(op.call, op.outcome) for op in order.ops)
         writes = sum(isinstance(op.call, Write) for op in order.ops)
-        return concluded(found, tally.observed(history), counted(writes, "write"))
+        verdict = concluded(found, tally.observed(history), counted(writes, "write"))
+        return with_losses(verdict, history)
 
 
 @dataclass(slots=True)
@@ -138,15 +139,6 @@ class _Order:
         if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
             return _NOBODY
         return self.writer.get((op.call.key, identity(op.outcome.values[0])), _NOBODY)
-
-    def out_of_thin_air(self) -> Iterator[Anomaly]:
-        """Yield an anomaly for each read of a value that nobody wrote."""
-        for number, op in enumerate(self.ops):
-            if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
-                value = op.outcome.values[0]
-                if not self._is_initial(op.call.key, value) and self.seen_by(number) == _NOBODY:
-                    text = f"{describe_value(value)} was read, but nobody wrote it"
-                    yield anomaly("thin-air-read", _SOURCE, (op,), text, (describe_op(op),))
 
     def pasts(self) -> tuple[Int64s, list[int]]:
         """Return the causal past of each operation, and the operations for which it is unknown.

@@ -9,8 +9,10 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
+from hearsay.histories.ending import final_reads, has_ending
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
@@ -24,8 +26,8 @@ class CounterChecker:
     """Check that every value returned by a counter is a possible sum of its changes.
 
     The value that a call returns must include all changes that ended before the call began. It may
-    include *open* changes: concurrent ones, and those of unknown outcome. In a Hearsay run, only
-    the last of each counter's final reads is checked, because earlier reads may be stale.
+    include *open* changes: concurrent ones, and those of unknown outcome. If the history says
+    which reads are final, only those are checked, because earlier reads may be stale.
 
     Passing is necessary for linearizability, not sufficient.  Cost: O(n log n), and for each answer
     O(open changes * distinct sums).
@@ -38,8 +40,9 @@ class CounterChecker:
         found: list[Anomaly] = []
         tally = Tally("answered sums")
         undecided: Op | None = None
+        is_told = has_ending(history)
         for key, part in history.by_key().items():
-            for answer in _counted(part, tally):
+            for answer in _counted(part, tally, is_told=is_told):
                 tally.used += observes(answer.op.call, answer.op.outcome)
                 possible = answer.is_possible(self.initial, budget.states_max)
                 if possible is None:
@@ -52,23 +55,25 @@ class CounterChecker:
                 "cannot check this answer, as the counter has too many possible sums: "
                 f"{describe_op(undecided)}",
             )
-        return concluded(found, tally.observed(history))
+        verdict = concluded(found, tally.observed(history))
+        return with_losses(verdict, history, in_real_time=True)
 
 
-def _counted(part: History, tally: Tally) -> Iterable[_Answer]:
+def _counted(part: History, tally: Tally, *, is_told: bool) -> Iterable[_Answer]:
     """Select the answers to check from the history of one counter.
 
-    If the history marks where its final reads begin, as a Hearsay run does, select only the last of
-    them: the counter may lag until the system has settled. Without that mark, select every answer.
+    If the history says which reads are final (``is_told``), select only these: the counter may lag
+    until the system has settled. Otherwise select every answer.
     """
     answers = list(_answers(part))
     tally.left_out["reads of several counters at once"] += sum(
         isinstance(op.call, Txn) and isinstance(op.outcome, Ok) for op in part.ops
     )
-    if not part.last_reads_from:
+    if not is_told:
         return answers
-    reads = [answer for answer in answers if isinstance(answer.op.call, Read)]
-    last = [answer for answer in reads[-1:] if answer.op.invoked >= part.last_reads_from]
+    reads = {answer.op.index: answer for answer in answers if isinstance(answer.op.call, Read)}
+    finals = final_reads((reads[index].op for index in sorted(reads)), part, is_told=is_told)
+    last = [reads[op.index] for op in finals]
     tally.left_out["possibly stale answers from before the final reads"] += len(answers) - len(last)
     return last
 

@@ -15,6 +15,7 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
+from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, concluded
 from hearsay.histories.call import NOTHING, Failed, Ok, Read, Txn
@@ -50,6 +51,9 @@ class InsertChecker:
     name: str = "insert"
 
     def check(self, history: History, budget: Budget) -> Verdict:
+        return with_losses(self._of_inserts(history, budget), history)
+
+    def _of_inserts(self, history: History, budget: Budget) -> Verdict:
         keys: dict[tuple[str, ...], _Key] = {}
         for op in history.ops:
             if not isinstance(op.call, Txn):

@@ -1,13 +1,14 @@
 """Check logs with offsets: every message is polled, once and in order (Jepsen's Kafka test).
 
 A log may show a message late, so a message that was never polled is no error by itself.  It is lost
-if a later message of the same log was polled.
+if a later message of the same log was polled, or if a consumer of that log polled after the last
+send of the history and got nothing.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
@@ -15,14 +16,16 @@ from typing import Final, Literal, NamedTuple
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
 from hearsay.checker.by_workload.message_cycles import Flow, cycles
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded
+from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
-from hearsay.histories.op import Op, ProcessId
+from hearsay.histories.op import Op, ProcessId, precedes
 from hearsay.histories.values import identity
 
 _SOURCE: Final = "Jepsen, kafka"
+_TERMS: Final = Terms(_SOURCE, "sent", "unexpected-message", "G1a", "G1c-realtime")
 
 
 class _Placed(NamedTuple):
@@ -73,14 +76,33 @@ class KafkaChecker:
             if isinstance(op.call, Txn):
                 _take(op, logs)
         found = [wrong for log in logs.values() for wrong in log.anomalies()]
+        is_late = _after_last_send(history, logs.values())
+        lost = [wrong for log in logs.values() for wrong in log.lost(is_late)]
+        found += lost
         found += cycles(flow for log in logs.values() for flow in log.flows(atomic=self.atomic))
         messages = [message for log in logs.values() for message in log.messages.values()]
         polled = sum(message.polled is not None for message in messages)
-        unseen = sum(
-            not message.polled and message.acknowledged is not None for message in messages
-        )
+        sent = [message for message in messages if message.acknowledged is not None]
+        unread = sum(message.polled is None for message in sent) - len(lost)
         observed = Observations(used=polled, what="polled messages")
-        return concluded(found, observed, f"{unseen:,} sent but never polled")
+        verdict = concluded(found, observed, f"{unread:,} sent but unread")
+        return with_loss(verdict, len(lost), len(sent), "messages")
+
+
+def _after_last_send(history: History, logs: Iterable[_Log]) -> Callable[[Op], bool]:
+    """Return a test for polls that began after the last send; in a run, among the final reads.
+
+    A send of unknown outcome never ends, so only its beginning counts.
+    """
+    sends = [act.op for log in logs for act in log.acts if act.sends]
+    begun = max((op.index for op in sends), default=-1)
+    answered = (op for op in sends if isinstance(op.outcome, Ok))
+    last = max(answered, key=lambda op: op.completed, default=None)
+    return lambda poll: (
+        poll.index > begun
+        and poll.invoked >= history.last_reads_from
+        and (last is None or precedes(last, poll))
+    )
 
 
 def _take(op: Op, logs: dict[str, _Log]) -> None:
@@ -105,6 +127,8 @@ def _take(op: Op, logs: dict[str, _Log]) -> None:
                     message = log.message(value)
                     if message.polled is None or op.completed < message.polled.completed:
                         message.polled = op
+            case Poll(start=start), _ if answers is not None:
+                log.empty_polls.append((op, start))
             case _:
                 pass
     if not isinstance(op.outcome, Failed):
@@ -134,12 +158,14 @@ class _Log:
     """The messages of one log, and the transactions that used it.
 
     ``at[offset]`` maps each message seen at that offset to the first transaction to see it there.
+    ``empty_polls`` has the polls that got nothing, each with its first offset, if known.
     """
 
     key: str
     messages: dict[Hashable, _Message] = field(default_factory=dict)
     at: dict[int, dict[Hashable, Op]] = field(default_factory=dict)
     acts: list[_Act] = field(default_factory=list)
+    empty_polls: list[tuple[Op, int | None]] = field(default_factory=list)
 
     def message(self, value: Scalar) -> _Message:
         return self.messages.setdefault(identity(value), _Message(value))
@@ -163,13 +189,40 @@ class _Log:
     def anomalies(self) -> Iterator[Anomaly]:
         yield from self._conflicts()
         yield from self._origins()
-        yield from self._lost()
         known = sorted(self.at)
         last_sends: dict[ProcessId, tuple[int, Op]] = {}
         last_polls: dict[ProcessId, Op] = {}
         for act in self.acts:
             yield from self._sends(act, last_sends)
             yield from self._polls(act, known, last_polls)
+
+    def lost(self, is_late: Callable[[Op], bool]) -> Iterator[Anomaly]:
+        """Report acknowledged messages that were never polled, although they should have been.
+
+        ``is_late`` says whether a poll began after the last send.
+        """
+        # A message may appear at several offsets. To avoid false alarms, take the first offset of a
+        # polled message and the last one of a missing message.
+        seen = [m for m in self.messages.values() if m.polled is not None and m.places]
+        latest = max(seen, key=lambda message: min(message.places), default=None)
+        late = (each for each in self.empty_polls if is_late(each[0]))
+        empty, start = min(late, key=lambda each: each[1] or 0, default=(None, None))
+        for message in self.messages.values():
+            if message.polled is not None or message.acknowledged is None:
+                continue
+            offset = max(message.places, default=None)
+            if latest is not None and offset is not None and offset <= min(latest.places):
+                poll, why = latest.polled, f"{_message(latest)} at offset {min(latest.places)} was"
+            elif empty is not None and (offset is None or offset >= (start or 0)):
+                poll, why = empty, f"process {empty.process} got nothing when it"
+            else:
+                continue
+            where = self._name if offset is None else f"offset {offset} of {self._name}"
+            text = (
+                f"{_message(message)} was acknowledged at {where}, but never polled, although "
+                f"{why} polled{' after the last send' if poll is empty else ''}"
+            )
+            yield self._anomaly("lost-write", filter(None, [message.acknowledged, poll]), text)
 
     def flows(self, *, atomic: bool) -> Iterator[Flow]:
         """Yield dependencies: the sender of a message must come before all who polled it.
@@ -221,42 +274,11 @@ class _Log:
     def _origins(self) -> Iterator[Anomaly]:
         """Report polled messages whose send failed, never happened, or began after the poll."""
         for message in self.messages.values():
-            if message.polled is None:
-                continue
-            value = f"{_message(message)} was polled from {self._name}"
-            if message.attempts:
-                sender = message.attempts[0]
-                if message.polled.completed < sender.invoked:
-                    text = f"{value} before anybody sent it"
-                    yield self._anomaly("G1c-realtime", (message.polled, sender), text)
-            elif message.refused is not None:
-                text = f"{value}, although its send by process {message.refused.process} had failed"
-                yield self._anomaly("G1a", (message.refused, message.polled), text)
-            else:
-                text = f"{value}, but nobody sent it"
-                yield self._anomaly("unexpected-message", (message.polled,), text)
-
-    def _lost(self) -> Iterator[Anomaly]:
-        """Report acknowledged messages that were never polled, although a later one was."""
-        # A message may appear at several offsets. To avoid false alarms, take the first offset of a
-        # polled message and the last one of a missing message.
-        seen = [m for m in self.messages.values() if m.polled is not None and m.places]
-        latest = max(seen, key=lambda message: min(message.places), default=None)
-        if latest is None:
-            return
-        bound = min(latest.places)
-        for message in self.messages.values():
-            sender = message.acknowledged
-            if message.polled is None and sender is not None and message.places:
-                offset = max(message.places)
-                if offset <= bound:
-                    text = (
-                        f"{_message(message)} was acknowledged at offset {offset} of "
-                        f"{self._name}, but never polled, although {_message(latest)} at "
-                        f"offset {bound} was polled"
-                    )
-                    ops = [sender, *filter(None, [latest.polled])]
-                    yield self._anomaly("lost-write", ops, text)
+            if message.polled is not None:
+                sends = [*message.attempts, *filter(None, [message.refused])]
+                seen = f"{_message(message)} was polled from {self._name}"
+                if wrong := without_origin(message.polled, sends, seen, _TERMS):
+                    yield wrong
 
     def _sends(self, act: _Act, last: dict[ProcessId, tuple[int, Op]]) -> Iterator[Anomaly]:
         """Check that a process's sends get increasing offsets; report those in ``act`` that do not.

@@ -16,7 +16,8 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
+from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
@@ -24,6 +25,7 @@ from hearsay.histories.op import Op, precedes
 from hearsay.histories.values import identity
 
 _SOURCE = "Herlihy & Wing 1990, for a log"
+_TERMS: Final = Terms.alike(_SOURCE, "appended", "unexpected-entry")
 EMPTY: Final = identity(None)
 
 
@@ -46,7 +48,7 @@ class LogChecker:
         if any(_tells_offsets(op) for op in history.first_of_each_function()):
             return KafkaChecker(atomic=True, name=self.name).check(history, budget)
         found: list[Anomaly] = []
-        unread = 0
+        unread = acknowledged = 0
         tally = Tally("entries read")
         for key, part in history.by_key().items():
             log = _Log(key)
@@ -58,13 +60,15 @@ class LogChecker:
             lost, of_unknown_fate = log.lost_or_late()
             found += lost or log.lost_empty()
             unread += of_unknown_fate
+            acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in log.appends)
         if unread and not found:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
                 f"{unread:,} acknowledged batches were never read, nor was any later batch, so they"
                 " may or may not be lost; read the log to its end",
             )
-        return concluded(found, tally.observed(history))
+        count = sum(each.kind == "lost-entry" for each in found)
+        return with_loss(concluded(found, tally.observed(history)), count, acknowledged, "batches")
 
 
 def _tells_offsets(op: Op) -> bool:
@@ -82,6 +86,7 @@ class _Log:
 
     key: str
     appends: list[tuple[Op, tuple[Hashable, ...]]] = field(default_factory=list)
+    failed: list[tuple[Op, tuple[Hashable, ...]]] = field(default_factory=list)
     reads: list[tuple[Op, int, tuple[Value, ...]]] = field(default_factory=list)
     at: dict[int, tuple[Hashable, Op]] = field(default_factory=dict)
     places: dict[Hashable, int] = field(default_factory=dict)
@@ -89,11 +94,11 @@ class _Log:
 
     def take(self, op: Op, tally: Tally) -> None:
         match op.call:
-            case Txn() if isinstance(op.outcome, Failed):
-                pass
             case Txn(micro=micro):
                 batch = tuple(identity(step.element) for step in micro if isinstance(step, Append))
-                self.appends.append((op, batch))
+                (self.failed if isinstance(op.outcome, Failed) else self.appends).append(
+                    (op, batch)
+                )
             case Read() if isinstance(op.outcome, Ok):
                 value = op.outcome.values[0]
                 if isinstance(value, tuple) and value and isinstance(value[0], int):
@@ -111,7 +116,10 @@ class _Log:
         This also records the position of each entry, which the other checks need.
         """
         attempted = Counter(name for _, batch in self.appends for name in batch)
-        first_sent = {name: op for op, batch in reversed(self.appends) for name in batch}
+        senders: dict[Hashable, list[Op]] = {}
+        for op, batch in (*self.appends, *self.failed):
+            for name in batch:
+                senders.setdefault(name, []).append(op)
         for op, gone, values in self.reads:
             for place, value in enumerate(values, start=gone):
                 name = identity(value)
@@ -134,13 +142,12 @@ class _Log:
                     )
                     yield self._anomaly("duplicated-entry", (op,), text)
                     break
-                if by is op and name not in attempted:
-                    found = f"{describe_value(value)} is in {describe_key(self.key)}"
-                    text = f"{found}, but nobody appended it"
-                    yield self._anomaly("unexpected-entry", (op,), text)
-                elif name in first_sent and precedes(op, first_sent[name]):
-                    text = f"{describe_value(value)} was read before it was appended"
-                    yield self._anomaly("unexpected-entry", (op, first_sent[name]), text)
+                # The first read to begin need not be the first to end.
+                if by is op or op.completed < by.completed:
+                    seen = f"{describe_value(value)} was read from {describe_key(self.key)}"
+                    yield from filter(
+                        None, [without_origin(op, senders.get(name, ()), seen, _TERMS)]
+                    )
 
     def wrong_batches(self) -> Iterator[Anomaly]:
         """Report batches whose entries are partly missing from the log, or not consecutive."""

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import accumulate, groupby
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly, by_key_of, snapshots
+from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.verdict import Anomaly, Verdict, concluded
-from hearsay.histories.call import Increment, Ok, Value
+from hearsay.histories.call import Failed, Increment, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
@@ -28,6 +30,8 @@ class MonotonicChecker:
     1. A read or an increment never returns a smaller value of a key than the same process saw
        before, or than any process saw in a call that ended before this call began.
     2. Reads of several keys can be put in one order in which no key's value decreases.
+    3. A counter that the history increments never exceeds the sum of the increments that have begun
+       and did not fail.
 
     Cost: O(n log n).
     """
@@ -38,12 +42,15 @@ class MonotonicChecker:
         tally = Tally("numbers seen")
         by_key, together = _seen(history, tally)
         found: list[Anomaly] = []
+        parts = history.by_key()
         for key, seen in by_key.items():
             tally.compare(sum(number != _NIL for _, number in seen))
             found += _shrinking(key, seen)
+            found += _excessive(key, seen, parts[key].ops) if key in parts else ()
         if not found and (cycle := _cycle(together)):
             found.append(_crossed(cycle))
-        return concluded(found, tally.observed(history), counted(len(by_key), "key"))
+        verdict = concluded(found, tally.observed(history), counted(len(by_key), "key"))
+        return with_losses(verdict, history)
 
 
 def _seen(
@@ -111,6 +118,20 @@ def _shrinking(key: str, seen: list[tuple[Op, _Number]]) -> Iterator[Anomaly]:
                 break
         if own is None or value > own[1]:
             of_process[op.process] = op, value
+
+
+def _excessive(key: str, seen: list[tuple[Op, _Number]], ops: Iterable[Op]) -> Iterator[Anomaly]:
+    """Yield an anomaly for each number that is larger than the increments among ``ops`` allow."""
+    steps = [(op, op.call.by) for op in ops if isinstance(op.call, Increment)]
+    begun = [op.invoked for op, _ in steps]
+    sums = [0, *accumulate(0 if isinstance(op.outcome, Failed) else by for op, by in steps)]
+    for op, value in seen if steps else ():
+        if value > (most := sums[bisect_right(begun, op.completed)]):
+            text = (
+                f"{describe_key(key)} was {describe_value(value)}, but the increments that had "
+                f"begun and did not fail add up to only {most}"
+            )
+            yield anomaly("counter-out-of-bounds", _SOURCE, (op,), text, (describe_op(op),))
 
 
 def _cycle(together: Sequence[tuple[Op, dict[str, _Number]]]) -> list[Op]:

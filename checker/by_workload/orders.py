@@ -9,6 +9,8 @@ from typing import NamedTuple, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly, by_key_of, snapshots
+from hearsay.checker.by_workload.losses import with_losses
+from hearsay.checker.by_workload.origins import reads_without_origin
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
 from hearsay.histories.history import History
@@ -45,13 +47,15 @@ class LongForkChecker:
             else:
                 tally.compare(1)
         found = [fork for group in groups.values() if (fork := _fork(group)) is not None]
+        found += reads_without_origin(history)
         if not found and (key := _changed(groups.values())) is not None:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
                 f"{describe_key(key)} had two values, but this check needs keys that are written "
                 "only once",
             )
-        return concluded(found, tally.observed(history), f"{counted(len(groups), 'group')} of keys")
+        note = f"{counted(len(groups), 'group')} of keys"
+        return with_losses(concluded(found, tally.observed(history), note), history)
 
 
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
@@ -100,7 +104,7 @@ class SequentialChecker:
     name: str = "sequential"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
-        found: list[Anomaly] = []
+        found = list(reads_without_origin(history))
         tally = Tally("snapshots")
         for op, pairs in snapshots(history, tally):
             if len(pairs) < 2:
@@ -119,7 +123,7 @@ class SequentialChecker:
                     kind, details = "missing-predecessor", (describe_op(op),)
                     found.append(anomaly(kind, "Jepsen, sequential", (op,), text, details))
                     break
-        return concluded(found, tally.observed(history))
+        return with_losses(concluded(found, tally.observed(history)), history)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,17 +141,17 @@ class CausalReverseChecker:
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         writes = _Writes(history)
-        found: list[Anomaly] = []
+        found = list(reads_without_origin(history))
         tally = Tally("reads that saw writes")
         for op, seen, asked in _reads(history, tally):
             there = [write for name in seen if (write := writes.of.get(name)) is not None]
             tally.used += bool(there)
-            tally.left_out["values seen that nobody wrote"] += len(seen) - len(there)
             latest = max(there, key=lambda write: write.invoked, default=None)
             missed = None if latest is None else writes.missed(latest, set(seen), asked)
             if latest is not None and missed is not None:
                 found.append(_reversed(op, missed, latest))
-        return concluded(found, tally.observed(history), counted(len(writes.of), "write"))
+        note = counted(len(writes.of), "write")
+        return with_losses(concluded(found, tally.observed(history), note), history)
 
 
 _Name: TypeAlias = tuple[str, Hashable]

@@ -12,6 +12,7 @@ from typing import ClassVar
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
+from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concluded
 from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
 from hearsay.histories.history import History
@@ -102,9 +103,10 @@ class SessionChecker:
                     told.add((kind, evidence[-1].process))
                     found.append(_anomaly(kind, key, evidence))
             sessions += len(by_process)
-        return concluded(
+        verdict = concluded(
             found, tally.observed(history), f"{counted(sessions, 'session')}, each on one key"
         )
+        return with_losses(verdict, history)
 
 
 def _repeated(appends: Sequence[_Appended]) -> Op | None:

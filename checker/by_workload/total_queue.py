@@ -1,36 +1,41 @@
 """Check that what goes into a queue comes out once, in any order (Jepsen's total-queue).
 
 An acknowledged element that never came out counts as lost, so the history must drain the queue at
-its end.  The exception is a Hearsay run that was cut short before draining: it is not checked for
-losses.
+its end.  The exception is a Hearsay run that ended before a queue was drained: that queue is not
+checked for losses.
 """
 
 from __future__ import annotations
 
 from collections.abc import Hashable
 from dataclasses import dataclass, field
+from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import Tally, anomaly
-from hearsay.checker.verdict import Anomaly, Verdict, concluded
+from hearsay.checker.by_workload.origins import Terms, without_origin
+from hearsay.checker.verdict import Anomaly, Verdict, concluded, with_loss
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.op import Op
 from hearsay.histories.quantities import how_often
 from hearsay.histories.values import identity
+
+_TERMS: Final = Terms.alike("Jepsen, total-queue", "enqueued", "unexpected-element")
 
 
 @dataclass(slots=True)
 class _Element:
     """One element of a queue, with its enqueues and dequeues.
 
-    ``attempted`` lists the enqueues that did not fail, ``certain`` counts the acknowledged ones,
-    and ``taken`` lists the dequeues that returned the element.
+    ``attempted`` lists the enqueues that did not fail, and ``failed`` the others. ``certain``
+    counts the acknowledged ones, and ``taken`` lists the dequeues that returned the element.
     """
 
     value: Value
     attempted: list[Op] = field(default_factory=list)
+    failed: list[Op] = field(default_factory=list)
     certain: int = 0
     taken: list[Op] = field(default_factory=list)
 
@@ -58,11 +63,11 @@ class TotalQueueChecker:
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
         tally = Tally("elements taken")
-        recovered = duplicated = 0
+        recovered = duplicated = lost = acknowledged = 0
         for key, part in history.by_key().items():
             elements, open_takes, was_asked = _elements(part, tally)
             missing = sum(element.missing for element in elements.values())
-            if history.last_reads_from == FOREVER:
+            if history.last_reads_from and not _is_drained(part):
                 tally.left_out["elements whose queue was not drained"] += missing
                 missing = 0
             elif not was_asked:
@@ -70,14 +75,16 @@ class TotalQueueChecker:
             elif missing <= open_takes:
                 reason = "elements that a dequeue of unknown outcome may have taken"
                 tally.left_out[reason] += missing
+            else:
+                lost += missing - open_takes
             for element in elements.values():
                 taken, attempts = len(element.taken), len(element.attempted)
                 tally.used += taken
+                acknowledged += element.certain
                 recovered += max(0, min(taken, attempts) - element.certain)
                 duplicated += max(0, taken - attempts) if attempts else 0
-                if not attempts:
-                    text = "came out of {queue}, but nobody put it in"
-                    found.append(_anomaly("unexpected-element", key, element, text))
+                if (wrong := _without_origin(key, element)) is not None:
+                    found.append(wrong)
                 elif taken > attempts and self.exactly_once:
                     put, came_out = how_often(attempts), how_often(taken)
                     text = f"was put into {{queue}} {put}, but came out {came_out}"
@@ -89,7 +96,26 @@ class TotalQueueChecker:
         note = (
             f"{recovered:,} recovered from enqueues of unknown outcome, {duplicated:,} duplicated"
         )
-        return concluded(found, tally.observed(history), note)
+        verdict = concluded(found, tally.observed(history), note)
+        return with_loss(verdict, lost, acknowledged, "enqueues")
+
+
+def _is_drained(part: History) -> bool:
+    """Return whether a dequeue of a run's final phase found the queue empty."""
+    return any(
+        isinstance(op.call, Dequeue)
+        and op.invoked >= part.last_reads_from
+        and op.outcome in (Ok(), Ok((None,)))
+        for op in part.ops
+    )
+
+
+def _without_origin(key: str, element: _Element) -> Anomaly | None:
+    if not element.taken:
+        return None
+    first = min(element.taken, key=lambda op: op.completed)
+    seen = f"{describe_value(element.value)} came out of {describe_key(key)}"
+    return without_origin(first, (*element.attempted, *element.failed), seen, _TERMS)
 
 
 def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], int, bool]:
@@ -113,7 +139,9 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
                         elements.setdefault(identity(taken), _Element(taken)).taken.append(op)
             case Dequeue(), Indeterminate():
                 open_takes += 1
-            case ((Enqueue() | Dequeue()), Failed()):
+            case Enqueue(element=value), Failed():
+                elements.setdefault(identity(value), _Element(value)).failed.append(op)
+            case Dequeue(), Failed():
                 pass
             case _:
                 tally.left_out["calls other than enqueue and dequeue"] += 1
@@ -122,4 +150,4 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
 
 def _anomaly(kind: str, key: str, element: _Element, text: str) -> Anomaly:
     said = f"{describe_value(element.value)} {text.format(queue=describe_key(key))}"
-    return anomaly(kind, "Jepsen, total-queue", [*element.attempted, *element.taken], said)
+    return anomaly(kind, _TERMS.source, [*element.attempted, *element.taken], said)

@@ -96,6 +96,18 @@ class SetModel:
         return "{" + ", ".join(sorted(describe_identity(element) for element in state)) + "}"
 
 
+class RepeatingSet(SetModel):
+    """A set whose reads may list an element more than once."""
+
+    def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
+        match call, outcome:
+            case Read(), Ok(values=(tuple() as listed,)):
+                outcome = Ok((tuple({identity(each): each for each in listed}.values()),))
+            case _:
+                pass
+        return super().step(state, call, outcome)
+
+
 class UniqueIds:
     """A service that gives out identifiers, each of them once."""
 

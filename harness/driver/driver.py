@@ -16,9 +16,10 @@ Laws:
     what it returns later is ignored.
 5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
     the calls in flight end, ``HealCluster`` is done, connectivity is probed, some call
-    succeeds, every worker makes its final reads, the cluster settles.  ``recovery_max`` limits the
-    time from healing to that first success.  Final reads are started for at most ``final_max``,
-    and may then finish or time out.  Settling takes at most ``settle_max``.
+    succeeds, the cluster settles, the final reads are made at every node, the cluster settles
+    again.  ``recovery_max`` limits the time from healing to that first success.  Final reads are
+    started for at most ``final_max``, and may then finish or time out.  Settling takes at most
+    ``settle_max``; if that was not enough before the final reads, it is not granted again.
 6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
     in these two cases no further call is invoked.
 7.  ``Finished`` is the last effect, and every run has one.
@@ -60,6 +61,7 @@ from hearsay.harness.driver.effects import (
     WriteEvent,
 )
 from hearsay.harness.driver.in_flight import CallInFlight, CallsInFlight
+from hearsay.harness.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import (
     MAIN_PHASE,
@@ -90,48 +92,11 @@ from hearsay.workloads.generators.draws import redrawn
 RETRY_INTERVAL: Final = Nanos(100_000_000)
 """Time between attempts, after healing, to reach all nodes and to get a call answered."""
 
-PATIENCE: Final = Nanos(20_000_000_000)
-"""The default for the limits ``recovery_max``, ``final_max`` and ``settle_max`` of a run."""
-
 ANSWER_MARGIN: Final = Nanos(5_000_000_000)
 """Extra time after the deadline of ``AwaitSettled``, to ask once more whether the nodes agree."""
 
 LATE_MAX: Final = Nanos(2_000_000_000)
 """An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
-
-CALLS_REMEMBERED: Final = 10_000
-"""The number of recent calls that the driver keeps, to derive the final reads from them."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DriverOptions:
-    """Limits of a run; all durations are in nanoseconds.
-
-    Attributes:
-        concurrency: The number of workers, and so the largest number of calls in flight.
-        nodes_count: The number of nodes. Worker w first contacts node ``w % nodes_count``.
-        time_limit: Length of the main phase.
-        operation_timeout: Limit for one call; a little more than the client's own time-out, which
-            gives a more specific reason.
-        recovery_max: Limit from the beginning of healing to the first successful call.
-        final_max: Limit for the final reads.
-        settle_max: Limit for waiting until all nodes agree.
-        reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
-    """
-
-    concurrency: int
-    nodes_count: int
-    time_limit: Nanos
-    operation_timeout: Nanos
-    recovery_max: Nanos = PATIENCE
-    final_max: Nanos = PATIENCE
-    settle_max: Nanos = PATIENCE
-    reconnect_ops: int = 0
-
-    def __post_init__(self) -> None:
-        assert self.concurrency > 0, self
-        assert self.nodes_count > 0, self
-        assert self.operation_timeout > 0, self
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +113,7 @@ class Phase(Enum):
     HEALING = "healing"
     PROBING = "probing connectivity"
     RECOVERING = "waiting for a call to succeed"
+    CATCHING_UP = "waiting for the nodes to catch up"
     FINAL = "final reads"
     SETTLING = "waiting for the nodes to agree"
     ENDING = "ending"
@@ -167,7 +133,7 @@ class Driver:
         """Prepare a run.
 
         Args:
-            final_generator: Builds the generator of final reads, given the run's recent calls.
+            final_generator: Builds the generator of final reads, given the run's calls.
             faults: In the order in which they begin.
         """
         assert all(a.at <= b.at for a, b in pairwise(faults)), faults
@@ -193,7 +159,9 @@ class Driver:
         self._free: deque[ProcessId] = deque()
         self._in_flight = CallsInFlight()
         self._served = [0] * options.concurrency
-        self._recent: deque[Call] = deque(maxlen=CALLS_REMEMBERED)
+        self._calls: list[Call] = []
+        self._first_node = 0
+        self._caught_up = False
         self._all_busy = 0
         self._all_busy_since = Nanos(0)
         self._effects: list[Effect] = []
@@ -306,7 +274,9 @@ class Driver:
         After an interrupt nothing is recorded: the nodes had too little time to agree.
         """
         self._advance(now)
-        if self._phase is Phase.SETTLING and self._problem is None:
+        if self._phase is Phase.CATCHING_UP:
+            self._caught_up, self._step_done = settled, True
+        elif self._phase is Phase.SETTLING and self._problem is None:
             self._journal(
                 Settled(
                     time=now,
@@ -381,14 +351,14 @@ class Driver:
                     self._try_one_call()
                 if over or self._exhausted or self._recovered:
                     self._note("recovered" if self._recovered else "no call succeeded")
+                    self._await_settled(Phase.CATCHING_UP, self._options.settle_max)
+            case Phase.CATCHING_UP:
+                if (over or self._step_done) and not self._in_flight:
+                    self._last_reads_from = self._now
                     self._enter(Phase.FINAL, Nanos(self._now + self._options.final_max))
+                    self._begin_final_generator()
             case Phase.FINAL:
-                if not over:
-                    self._invoke_what_is_due()
-                if (over or self._exhausted) and not self._in_flight:
-                    until = Nanos(self._now + self._options.settle_max)
-                    self._enter(Phase.SETTLING, Nanos(until + ANSWER_MARGIN))
-                    self._effects.append(AwaitSettled(until))
+                self._run_final(over)
             case Phase.SETTLING:
                 if over and not self._step_done:
                     self._note("the check whether the nodes agree did not finish in time")
@@ -407,11 +377,29 @@ class Driver:
             self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}")
             self._enter(Phase.DRAINING, FOREVER)
 
+    def _run_final(self, over: bool) -> None:
+        options = self._options
+        if not over:
+            self._invoke_what_is_due()
+        if self._in_flight or not (over or self._exhausted):
+            return
+        if over or self._first_node + options.concurrency >= options.nodes_count:
+            self._await_settled(Phase.SETTLING, options.settle_max if self._caught_up else 0)
+            return
+        # There are fewer workers than nodes, so they move on and read everything once more.
+        self._first_node += options.concurrency
+        for _ in range(options.concurrency):
+            self._replace(self._free.popleft())
+        self._exhausted = False
+        self._begin_final_generator()
+        self._run_final(over)
+
+    def _await_settled(self, phase: Phase, duration: int) -> None:
+        until = Nanos(self._now + duration)
+        self._enter(phase, Nanos(until + ANSWER_MARGIN))
+        self._effects.append(AwaitSettled(until))
+
     def _enter(self, phase: Phase, over: Nanos) -> None:
-        if phase is Phase.FINAL:
-            self._last_reads_from = self._now
-        elif phase is Phase.SETTLING and not self._exhausted:
-            self._last_reads_from = None  # The final reads timed out.
         self._phase = phase
         self._phase_over = over
         self._ask_at = FOREVER
@@ -510,13 +498,16 @@ class Driver:
     def _begin_final_generator(self) -> None:
         self._ask_at = self._now
         try:
-            self._generator = self._final_generator(tuple(self._recent))
+            self._generator = self._final_generator(tuple(self._calls))
         except Exception as error:  # noqa: BLE001  # As in _ask.
             self._abandon(f"the final generator raised {error!r}")
 
     def _ask(self) -> tuple[Step, Generator]:
         try:
-            context = Context(self._now, tuple(self._free), self._options.concurrency)
+            options = self._options
+            context = Context(
+                self._now, tuple(self._free), options.concurrency, options.nodes_count
+            )
             step, after = self._generator.next(context)
             if isinstance(step, Invoke) and step.process not in self._free:
                 raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
@@ -531,7 +522,7 @@ class Driver:
             self._all_busy_since = self._now
         deadline = Nanos(self._now + self._options.operation_timeout)
         self._in_flight.add(invoke.process, CallInFlight(self._op, invoke.call, deadline))
-        self._recent.append(invoke.call)
+        self._calls.append(invoke.call)
         self._journal(
             Invoked(time=self._now, op=self._op, process=invoke.process, call=invoke.call)
         )
@@ -544,8 +535,7 @@ class Driver:
             self._all_busy += self._now - self._all_busy_since
         self._journal(Completed(time=self._now, op=waiting.op, process=process, outcome=outcome))
         if isinstance(outcome, Indeterminate) or self._has_served(process):
-            self._effects.append(CloseClient(process))
-            self._open(ProcessId(process + self._options.concurrency))
+            self._replace(process)
         else:
             self._free.append(process)
         self._recovered |= self._phase is Phase.RECOVERING and isinstance(outcome, Ok)
@@ -563,9 +553,14 @@ class Driver:
         self._served[worker] = (self._served[worker] + 1) % self._options.reconnect_ops
         return self._served[worker] == 0
 
+    def _replace(self, process: ProcessId) -> None:
+        self._effects.append(CloseClient(process))
+        self._open(ProcessId(process + self._options.concurrency))
+
     def _open(self, process: ProcessId) -> None:
         worker = process % self._options.concurrency
-        self._effects.append(OpenClient(process, worker % self._options.nodes_count))
+        node = (self._first_node + worker) % self._options.nodes_count
+        self._effects.append(OpenClient(process, node))
         self._free.append(process)
 
     def _overdue(self) -> Indeterminate:

@@ -8,7 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.harness.driver.driver import PATIENCE, Driver, DriverOptions, FaultTime
+from hearsay.harness.driver.driver import Driver, FaultTime
+from hearsay.harness.driver.options import PATIENCE, DriverOptions
 from hearsay.harness.errors import BadInput
 from hearsay.harness.judging.asked import checkers_of
 from hearsay.harness.limits import not_one_of

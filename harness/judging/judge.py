@@ -14,6 +14,7 @@ from hearsay.checker.liveness import check_liveness
 from hearsay.checker.moments import in_time
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.harness.errors import BadInput
+from hearsay.harness.judging.ending import with_ending
 from hearsay.histories.cluster.event import Event, Opened
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
@@ -25,8 +26,13 @@ def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
     Raises:
         BadInput: The history has calls that the checker's model does not know.
     """
+
+    def check() -> Verdict:
+        verdict = check_from_initial_state(checker, history, budget)
+        return in_time(with_ending(verdict, checker, history), history)
+
     try:
-        return guarded(lambda: in_time(check_from_initial_state(checker, history, budget), history))
+        return guarded(check)
     except ForeignCall as error:
         raise BadInput(str(error)) from error
 

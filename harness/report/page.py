@@ -160,8 +160,9 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
             tested = counted(len(report.history.ops), "operation")
             suffered = counted(len(report.history.suffered), "fault")
             return f"Nothing wrong was found in {tested} under {suffered}."
-        case Invalid():
-            return _sentence(headline_of(anomalies[0].anomaly).said)
+        case Invalid(loss=loss):
+            first = _sentence(headline_of(anomalies[0].anomaly).said)
+            return f"{loss}. {first}" if loss else first
         case Inconclusive(cause=cause, detail=detail):
             return _sentence(f"{cause.value}: {detail}")
         case _:

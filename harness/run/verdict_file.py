@@ -46,6 +46,7 @@ class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
     detail: str = ""
     anomalies: tuple[Anomaly, ...] = ()
     more: int = 0
+    loss: str = ""
 
 
 class _VerdictFile(Struct, frozen=True, kw_only=True):
@@ -68,7 +69,7 @@ def sentence(verdict: Verdict) -> str:
             return f"Valid: no violation found ({note})." if note else "Valid: no violation found."
         case Invalid(anomalies=(first, *rest), more=more):
             others = f" ({len(rest) + more:,} more)" if rest else ""
-            return f"Invalid: {headline_of(first)}{others}"
+            return f"Invalid: {verdict.loss and f'{verdict.loss}. '}{headline_of(first)}{others}"
         case Invalid():
             raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):
@@ -115,7 +116,12 @@ def _checked(name: str, verdict: Verdict) -> _Checked:
             )
         case Invalid(anomalies=anomalies, note=note, more=more):
             return _Checked(
-                checker=name, verdict=word(verdict), note=note, anomalies=anomalies, more=more
+                checker=name,
+                verdict=word(verdict),
+                note=note,
+                anomalies=anomalies,
+                more=more,
+                loss=verdict.loss,
             )
         case Inconclusive(cause=cause, detail=detail):
             return _Checked(checker=name, verdict=word(verdict), cause=cause, detail=detail)
@@ -129,7 +135,7 @@ def _verdict(path: Path, checked: _Checked) -> Verdict:
             observed = Observations(used=used, what=what, left_out=left_out)
             return Valid(observed if used > 0 else UNCOUNTED, note)
         case _Checked(verdict="invalid", anomalies=anomalies, note=note, more=more) if anomalies:
-            return Invalid(anomalies, note, more)
+            return Invalid(anomalies, note, more, checked.loss)
         case _Checked(verdict="inconclusive" | "unknown", cause=Cause() as cause, detail=detail):
             return Inconclusive(cause, detail)
         case _:

@@ -123,7 +123,7 @@ class Settled(Struct, frozen=True, kw_only=True, tag_field="event", tag="settled
     ``settled`` is true if there is one leader, and every node has the same log, committed and
     applied. ``detail`` describes that state, or says how the nodes fell short of it. ``waits`` says
     which nodes waited for others at that time. ``last_reads_from`` is when the clients began their
-    final reads; it is set only if they also finished them.
+    final reads; older journals lack it if time ran out during these reads.
     """
 
     time: Nanos

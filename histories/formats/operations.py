@@ -156,6 +156,7 @@ def _operations(
                 outcome=outcome,
                 invoked=Nanos(began),
                 completed=FOREVER if is_open else Nanos(ended),
+                final=asked.final or (answered is not None and answered.final),
                 left_by=left_by,
             )
             index += 1

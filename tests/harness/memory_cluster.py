@@ -120,7 +120,8 @@ def run_in_memory(config: RunOptions, manners: Manners) -> list[Event]:
     schedule = plan_faults(config)
     driver = driver_of(config, workload_of(config), schedule)
     run = Run(driver, instant)
-    run.client = _Cluster(run, config, manners).called
+    cluster = _Cluster(run, config, manners)
+    run.client, run.connected = cluster.called, cluster.has_caught_up
     if manners.interrupted_at is not None:
         run.at(manners.interrupted_at, lambda: driver.interrupt("interrupted", run.now))
     return [opening_of(config, schedule), *run.run().events]
@@ -206,6 +207,10 @@ class _Cluster:
         if not self._lends:
             accounts = int(config.options.get("accounts", 8))
             self._write(tuple(Increment(f"a{at}", FUNDS) for at in range(accounts)))
+
+    def has_caught_up(self, now: Nanos) -> bool:
+        """Return whether every replica has applied the whole log."""
+        return not self._written or now >= self._written[-1] + self._manners.lag
 
     # --- clients ---------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias, assert_never
 
-from hearsay.harness.driver.driver import Driver, DriverOptions, FaultTime
+from hearsay.harness.driver.driver import Driver, FaultTime
 from hearsay.harness.driver.effects import (
     AwaitSettled,
     CloseClient,
@@ -22,6 +22,7 @@ from hearsay.harness.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
+from hearsay.harness.driver.options import DriverOptions
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import Nanos, ProcessId

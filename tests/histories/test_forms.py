@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 import pytest
 
 from hearsay.checker.models.catalogue import FORMS, MODELS
@@ -37,7 +35,6 @@ from hearsay.histories.formats.forms.banks import Banks
 from hearsay.histories.formats.forms.containers import Lists, Queues, Sets
 from hearsay.histories.formats.forms.counters import Counters, Identifiers, Locks
 from hearsay.histories.formats.forms.echoes import Echoes
-from hearsay.histories.formats.forms.final import EARLY, FinalReads
 from hearsay.histories.formats.forms.logs import Logs
 from hearsay.histories.formats.forms.orders import Presence, Subkeys
 from hearsay.histories.formats.forms.registers import Registers, Texts
@@ -50,15 +47,10 @@ Asked = tuple[str, Data, str, Data]
 """A call: its function, its argument, how it ended, and the answer."""
 
 
-def readings(form: Form, *calls: Asked, final: Iterable[int] = ()) -> list[Reading]:
-    """Parse ``calls`` with ``form``, as if process 0 had made them in turn; return the results.
-
-    ``final`` holds the positions of the calls that are marked as final reads.
-    """
+def readings(form: Form, *calls: Asked) -> list[Reading]:
+    """Parse ``calls`` with ``form``, as if process 0 had made them in turn; return the results."""
     entries = [
-        HistoryEntry(
-            number=2 * at + end, process=0, type=kind, f=f, value=value, final=at in set(final)
-        )
+        HistoryEntry(number=2 * at + end, process=0, type=kind, f=f, value=value)
         for at, (f, given, ended, answered) in enumerate(calls)
         for end, (kind, value) in enumerate((("invoke", given), (ended, answered)))
     ]
@@ -241,17 +233,6 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
         Exchange(Write("9.2", 1), Indeterminate("unknown")),
         Exchange(snapshot, Ok((None, 1))),
     ]
-
-
-def test_early_reads_are_left_out_only_where_some_are_marked_as_final() -> None:
-    calls: tuple[Asked, ...] = (
-        ("add", 1, "ok", 1),
-        ("read", None, "ok", 0),
-        ("read", None, "ok", 1),
-    )
-    add, early, late = readings(Counters(), *calls)
-    assert readings(FinalReads(Counters()), *calls) == [add, early, late]
-    assert readings(FinalReads(Counters()), *calls, final=[2]) == [add, EARLY, late]
 
 
 @pytest.mark.parametrize(

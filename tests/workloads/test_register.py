@@ -124,19 +124,6 @@ def test_other_seeds_make_other_calls() -> None:
     assert played(1, calls=50) != played(2, calls=50)
 
 
-def test_every_worker_reads_the_latest_keys_at_the_end() -> None:
-    done = played(3)
-    finals = simulate(
-        WORKLOAD.final_generator(one.call for one in done), concurrency=3, answer=Store(1)
-    )
-    latest = list(dict.fromkeys(one.call.key for one in reversed(done)))[:10]
-    for worker in range(3):
-        mine = sorted(
-            (one for one in finals if one.process % 3 == worker), key=lambda one: one.invoked
-        )
-        assert [one.call for one in mine] == [Read(key) for key in latest]
-
-
 def test_without_calls_there_is_nothing_to_read_at_the_end() -> None:
     assert simulate(WORKLOADS["register"].final_generator(()), concurrency=3, answer=Store(1)) == []
 

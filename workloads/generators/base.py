@@ -30,12 +30,14 @@ class Context:
 
     ``free`` lists the processes without a call in flight, longest idle first. There are
     ``concurrency`` clients, called *workers*. After an indeterminate outcome, a worker replaces its
-    process with a new one. A process belongs to the worker ``process % concurrency``.
+    process with a new one. A process belongs to the worker ``process % concurrency``. Two workers
+    talk to the same node if their numbers are equal modulo ``nodes``.
     """
 
     now: Nanos
     free: tuple[ProcessId, ...]
     concurrency: int
+    nodes: int = 1
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,10 +5,10 @@ The basic ones, and the rules that every generator obeys, are in ``generators.ba
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import Final, assert_never
+from typing import assert_never
 
 from hearsay.histories.call import Call, Ok
 from hearsay.histories.op import FOREVER, Nanos, ProcessId
@@ -16,15 +16,12 @@ from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Completion,
     Context,
-    EachWorker,
     Exhausted,
     Generator,
     Invoke,
     Pending,
     Phases,
-    Repeat,
     Step,
-    once,
 )
 
 
@@ -309,23 +306,6 @@ class Reserve:
     def _with(self, inners: list[Generator], workers: int) -> Reserve:
         counts = [count for count, _ in self.parts]
         return Reserve(tuple(zip(counts, inners, strict=False)), inners[-1], workers)
-
-
-LAST_READS: Final = 3
-LAST_READS_APART: Final = Nanos(300_000_000)
-"""The nanoseconds between one final read and the next, so that lagging nodes can catch up."""
-
-
-def each_when_settled(reads: Sequence[Call]) -> Generator:
-    """Return a generator in which every worker waits for lagging nodes, then does final reads.
-
-    The wait consists of repeating ``reads[0]`` a fixed number of times, with pauses. Then the
-    worker goes through all of ``reads``, and retries each until it is answered. So the last answer
-    for each key comes from after the wait.
-    """
-    settling = (Delay(LAST_READS_APART, Repeat(once(read), LAST_READS)) for read in reads[:1])
-    answered = (UntilOk(Delay(LAST_READS_APART, Repeat(once(read)))) for read in reads)
-    return EachWorker(Phases((*settling, *answered)))
 
 
 def on_workers(count: int, inner: Generator) -> Reserve:

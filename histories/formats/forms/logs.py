@@ -37,28 +37,31 @@ class Logs:
 
     Attributes:
         starts: ``starts[completion's entry number][log]`` is the offset at which that poll should
-            start.
+            start, or ``None`` if that is unknown. It has every log that the consumer reads.
     """
 
-    starts: Mapping[int, Mapping[str, int]] = field(default_factory=dict)
+    starts: Mapping[int, Mapping[str, int | None]] = field(default_factory=dict)
 
     vocabulary: ClassVar = Vocabulary(frozenset({"txn"}), steps=frozenset({"send", "poll"}))
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
-        consumers: dict[int, dict[str, int]] = {}
+        consumers: dict[int, dict[str, int | None]] = {}
         subscribed: set[int] = set()
-        starts: dict[int, Mapping[str, int]] = {}
+        starts: dict[int, Mapping[str, int | None]] = {}
         for entry in entries:
             at = consumers.setdefault(entry.process, {})
             match entry:
                 case HistoryEntry(f="assign", type="ok" | "info", value=list() as logs):
-                    kept = set(map(in_words, logs))
-                    consumers[entry.process] = {log: at[log] for log in at if log in kept}
+                    # After a call of unknown outcome, the consumer may not read the new logs.
+                    kept = [log for log in map(in_words, logs) if log in at or entry.type == "ok"]
+                    consumers[entry.process] = {log: at.get(log) for log in kept}
                     subscribed.discard(entry.process)
                 case HistoryEntry(f="subscribe"):
                     subscribed.add(entry.process)
                     at.clear()
+                    if entry.type == "ok" and isinstance(entry.value, list):
+                        at.update(dict.fromkeys(map(in_words, entry.value)))
                 case HistoryEntry(type="ok" | "fail" | "info") if entry.f not in _CONTROL:
                     starts[entry.number] = dict(at)
                     # A consumer whose transaction does not commit goes back to where it was.
@@ -82,6 +85,10 @@ class Logs:
             seen.append(tuple(scalar(part) for message in messages for part in message))
         steps = tuple(send for send, _ in sends)
         if answered is not None and answered.type == "ok":
+            if not polls and any(step[0] == "poll" for step in _steps(entry)):
+                # The consumer got nothing from any of the logs that it reads.
+                polls = [Poll(log, start) for log, start in starts.items()]
+                seen = [()] * len(polls)
             offsets = (offset for _, offset in sends)
             yield Exchange(Txn(STORE, (*steps, *polls)), Ok((*offsets, *seen)))
             if asked.value is not None and asked is not answered:

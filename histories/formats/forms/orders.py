@@ -13,6 +13,8 @@ from hearsay.histories.formats.forms.base import KeyNames, Objects, answered_wit
 from hearsay.histories.formats.forms.transactions import REGISTERS
 
 _ODD_SUBKEY: Final = LeftOut("values of subkeys that are not their names, taken as present")
+_READ: Final = Txn("", ())
+"""A read of subkeys before its answer says which they are."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,18 +93,30 @@ class Subkeys(Snapshots):
 
     A read returns ``[k [...]]``.  The list has the name of each subkey ("k_0"), in reverse order
     of writing, and nil for an absent subkey.
+
+    Attributes:
+        widths: The number of subkeys of each key, as far as reads show it.
     """
 
+    widths: dict[str, int] = field(default_factory=dict)
+
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del entries, nil_is_absent
-        return replace(self, keys=KeyNames())
+        del nil_is_absent
+        keys, widths = KeyNames(), dict[str, int]()
+        for entry in entries:
+            match entry:
+                case HistoryEntry(type="ok", f="read" | "get", value=[key, list() as seen]):
+                    widths[keys.of(key)] = max(len(seen), widths.get(keys.of(key), 0))
+                case _:
+                    pass
+        return replace(self, keys=keys, widths=widths)
 
     def is_repeated(self, given: Data, told: Data) -> bool:
         return given == told or (isinstance(told, list) and told[:1] == [given])
 
     def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
         match call, told:
-            case Write(), _:
+            case _ if call != _READ:
                 return super(Subkeys, self).answer(call, given, told, entry)
             case _, [key, list() as seen]:
                 name = self.keys.of(key)
@@ -117,8 +131,10 @@ class Subkeys(Snapshots):
     def call(self, key: str, value: Data, asked: HistoryEntry) -> Call:
         match asked.f:
             case "write" | "insert":
-                return Write(self.keys.of(value), 1)
+                name = self.keys.of(value)
+                places = range(self.widths.get(name) or 1)
+                return Txn("", tuple(Write(f"{name}.{at}", 1) for at in places))
             case "read" | "get":
-                return Txn("", ())
+                return _READ
             case _:
                 raise self.unknown(asked)

@@ -113,7 +113,7 @@ def test_write_cycles_are_wrong_only_where_transactions_are_atomic() -> None:
 
 def test_a_log_that_nobody_polls_is_not_valid() -> None:
     assert isinstance(judged(SENT), Inconclusive)
-    assert isinstance(judged(SENT + "\n1: txn { poll x } -> [] [2, 3]"), Inconclusive)
+    assert isinstance(judged(SENT + "\n1: txn { poll x } -> [] [1, 3]"), Inconclusive)
 
 
 @pytest.mark.parametrize("seed", range(60))
@@ -143,7 +143,7 @@ def played(rng: random.Random, *, forgets: bool) -> History:
                 log.append((offset, at))
         else:
             start = positions.get((process, key), 0)
-            seen = [message for message in log if message[0] >= start][: rng.randrange(6)]
+            seen = [message for message in log if message[0] >= start][: rng.randint(1, 5)]
             call, answer = Txn("", (Poll(key, start),)), Ok((tuple(p for m in seen for p in m),))
             positions[process, key] = seen[-1][0] + 1 if seen else start
         ops.append(op_of(at, process, call, answer, (2 * at, 2 * at + 1)))

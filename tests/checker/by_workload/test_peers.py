@@ -38,6 +38,7 @@ BAD = [
     (
         "long-fork",
         "long-fork",
+        "1: write x 1\n1: write y 1\n1: write z 1\n"
         "0: txn { read x; read y; read z } -> 1 | 1 | nil\n"
         "0: txn { read z; read x; read y } -> 1 | 1 | nil",
     ),
@@ -91,7 +92,11 @@ GOOD = [
 ]
 
 UNDECIDED = [
-    ("long-fork", "0: txn { read x; read y } -> 1 | 1\n0: txn { read x; read y } -> 2 | 1"),
+    (
+        "long-fork",
+        "1: write x 1\n1: write y 1\n1: write x 2\n"
+        "0: txn { read x; read y } -> 1 | 1\n0: txn { read x; read y } -> 2 | 1",
+    ),
     ("session-guarantees", "0: append l 1\n1: append l 1\n0: read l -> [1, 1]"),
     ("total-queue", "0: enqueue a 1\n0: enqueue a 2"),
     ("monotonic", "0: increment c 2 -> 2\n0: increment c -1 -> 1"),

@@ -54,6 +54,7 @@ GOOD = {
         0: dequeue q -> 1                           [4, 5]
         0: dequeue q: nothing                       [6, 7]""",
     "long-fork": """
+        7: txn { write x 1; write y 1; write w 1 }  [0, 9]
         0: txn { read x; read y } -> 1 | nil        [0, 9]
         1: txn { read y; read x } -> 1 | 1          [0, 9]
         2: txn { read z; read w } -> nil | 1        [0, 9]""",
@@ -62,6 +63,7 @@ GOOD = {
         1: read c -> 3                              [1, 3]
         2: read c -> 2                              [1, 9]""",
     "sequential": """
+        7: txn { write a 1; write b 1; write c 1 }  [0, 1]
         0: txn { read c; read b; read a } -> nil | 1 | 1   [0, 1]
         1: txn { read c; read b; read a } -> nil | nil | nil   [0, 1]""",
     "causal-reverse": """
@@ -125,7 +127,7 @@ BAD = [
     ),
     ("causal-reverse", "causal-reverse", "2: txn { read x; read y } -> nil | 1   [0, 9]"),
     ("causal", "thin-air-read", "5: read x -> 6   [14, 15]"),
-    ("causal", "thin-air-read", "5: read x -> 5   [14, 15]"),
+    ("causal", "G1a", "5: read x -> 5   [14, 15]"),
     ("causal", "write-causally-missed", "2: read x -> nil   [14, 15]"),
     (
         "causal",
@@ -275,7 +277,7 @@ def test_an_element_that_nobody_looked_for_at_the_end_is_not_called_lost() -> No
         assert [anomaly.kind for anomaly in verdict.anomalies] == [kind]
 
 
-def test_an_element_is_not_lost_if_one_of_several_concurrent_last_reads_has_it() -> None:
+def test_an_element_is_not_lost_if_the_read_invoked_last_has_it() -> None:
     reads = "\n0: read s -> [2] [11, 14]\n1: read s -> [1, 2] [11, 12]"
     verdict = SetFullChecker().check(parse_history(GOOD["set-full"] + reads), Budget())
     assert isinstance(verdict, Valid)
@@ -285,16 +287,16 @@ def test_an_element_is_not_lost_if_one_of_several_concurrent_last_reads_has_it()
 @pytest.mark.parametrize(
     ("later", "expected"),
     [
-        ("1 at n1: read s -> [1, 2] [11, 12]", Inconclusive),
-        ("1 at n1: read s -> [1, 2] [15, 16]", Inconclusive),
+        ("1 at n1: read s -> [1, 2] [11, 12]", Invalid),
+        ("1 at n1: read s -> [1, 2] [15, 16]", Invalid),
         ("1 at n0: read s -> [1, 2] [15, 16]", Valid),
-        ("1 at n1: read s -> [1, 2] [15, 16]\n0 at n0: read s -> [2] [17, 18]", Inconclusive),
-        ("1: read s -> [1, 2] [15, 16]\n0: read s -> [2] [17, 18]", Inconclusive),
+        ("1 at n1: read s -> [1, 2] [15, 16]\n0 at n0: read s -> [2] [17, 18]", Invalid),
+        ("1: read s -> [1, 2] [15, 16]\n0: read s -> [2] [17, 18]", Invalid),
         ("1 at n0: read s -> [1, 2] [15, 16]\n0 at n0: read s -> [2] [17, 18]", Invalid),
         ("1 at n1: read s -> [2] [15, 16]", Invalid),
     ],
 )
-def test_a_run_is_not_valid_while_its_final_reads_disagree(later: str, expected: type) -> None:
+def test_the_last_read_at_each_node_of_a_run_is_final(later: str, expected: type) -> None:
     history = parse_history(f"{GOOD['set-full']}\n0 at n0: read s -> [2] [11, 14]\n{later}")
     verdict = SetFullChecker().check(replace(history, last_reads_from=Nanos(11)), Budget())
     assert isinstance(verdict, expected)
@@ -448,7 +450,8 @@ ENDED_EARLY = {
     "total-queue": """
         0: enqueue q 1                              [0, 1]
         0: enqueue q 2                              [2, 3]
-        1: dequeue q -> 1                           [4, 5]""",
+        1: dequeue q -> 1                           [4, 5]
+        1: dequeue q                                [6, 7]""",
 }
 
 

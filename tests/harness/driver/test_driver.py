@@ -96,7 +96,14 @@ def test_an_indeterminate_call_retires_its_process_and_the_worker_keeps_its_node
     processes = [event.process for event in run.invoked]
     assert processes[:6] == [0, 0, 1, 1, 2, 2]
     opened = [effect for _, effect in run.effects if isinstance(effect, OpenClient)]
-    assert {effect.contact for effect in opened} == {0}
+    assert {effect.contact for effect in opened[:4]} == {0}
+
+
+def test_fewer_workers_than_nodes_move_on_so_that_every_node_gets_final_reads() -> None:
+    run = virtual_run(Limit(2, READS), options=some_options(concurrency=2)).run()
+    contacts = {e.process: e.contact for _, e in run.effects if isinstance(e, OpenClient)}
+    began = pair(run.events).last_reads_from
+    assert {contacts[event.process] for event in run.invoked if event.time >= began} == {0, 1, 2}
 
 
 def test_a_client_is_replaced_after_so_many_answers() -> None:
@@ -250,9 +257,11 @@ def test_the_end_of_a_run_keeps_its_order() -> None:
     recovery = [event for event in run.invoked if event.time > healed]
     assert recovery[0].time > probes[-1]
     first_success = next(e for e in run.completed if e.op == recovery[0].op)
+    before, afterwards = run.times(AwaitSettled)
     final = [event for event in recovery if event.time >= first_success.time]
+    assert first_success.time <= before < final[0].time == pair(run.events).last_reads_from
     assert sorted(event.process % 3 for event in final) == [0, 1, 2]
-    assert run.times(AwaitSettled)[0] >= max(event.time for event in run.completed)
+    assert afterwards >= max(event.time for event in run.completed)
     assert text_of(run).count("n1 does not answer") == 1, "it was probed twenty times"
     assert run.finished().problem is None
 
@@ -296,7 +305,8 @@ def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
         after(900 * MS),
         final_generator=lambda calls: EachWorker(READS),  # noqa: ARG005
     ).run()
-    settling = run.times(AwaitSettled)[0]
+    settling = run.times(AwaitSettled)[-1]
+    assert pair(run.events).last_reads_from < settling, "what was read is judged all the same"
     assert settling == max(event.time for event in run.completed)
     assert 5 * SECOND < settling - run.times(HealCluster)[0] < 7 * SECOND
 

@@ -10,7 +10,8 @@ from typing import Any, Self, cast
 
 import pytest
 
-from hearsay.harness.driver.driver import Driver, DriverOptions, FaultTime
+from hearsay.harness.driver.driver import Driver, FaultTime
+from hearsay.harness.driver.options import DriverOptions
 from hearsay.harness.live.executor import LiveRun
 from hearsay.harness.systems.base import DeathWatch
 from hearsay.harness.wall_clock import RunClock

@@ -1,0 +1,221 @@
+"""Find acknowledged changes that the final reads lack, and count them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from hearsay.checker.by_workload.answers import anomaly, elements_of
+from hearsay.checker.verdict import SHOWN_MAX, Invalid, Verdict, leaving_out, with_loss
+from hearsay.histories.call import (
+    Add,
+    Append,
+    Call,
+    CompareAndSet,
+    Dequeue,
+    Enqueue,
+    Failed,
+    Increment,
+    Micro,
+    Ok,
+    Poll,
+    Put,
+    Read,
+    Send,
+    Value,
+    Write,
+)
+from hearsay.histories.ending import final_reads, has_ending, steps_of, values_read
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_op
+from hearsay.histories.op import FOREVER, Op, precedes
+from hearsay.histories.values import identity, same
+
+_CHANGES: Final = (Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send)
+
+
+def with_losses(verdict: Verdict, history: History, *, in_real_time: bool = False) -> Verdict:
+    """Return ``verdict`` with the lasting loss in sets, lists, counters and registers, if any.
+
+    A loss makes any verdict invalid. An invalid one keeps its anomalies, and gets the count.
+
+    Args:
+        in_real_time: True if the checker demands that every read sees what was acknowledged before
+            it began. It has then found any loss already, under another name. Otherwise reads may be
+            stale, and only a history that says which of them are final can show a loss.
+    """
+    if in_real_time and not isinstance(verdict, Invalid):
+        return verdict
+    is_told = has_ending(history)
+    if not is_told and not in_real_time:
+        return verdict
+    lost: list[tuple[str, Op, Op]] = []
+    count = acknowledged = 0
+    nouns: dict[str, None] = {}
+    for key, each in _objects(history).items():
+        is_collection = each.consists_of(Add, Append)
+        if not is_collection and not is_told:
+            continue  # A register's last read in such a file may be just one more stale read.
+        finals = final_reads((op for op, _ in each.reads.values()), history, is_told=is_told)
+        seen = [each.reads[op.index] for op in finals]
+        if is_collection:
+            noun = "additions" if each.consists_of(Add) else "appends"
+            missed = list(each.missing_elements(seen))
+        elif each.consists_of(Increment):
+            noun, missed = "increments", each.missing_increments(seen)
+        elif each.consists_of(Write, CompareAndSet, Put):
+            noun, missed = "writes", list(each.missing_writes(seen, in_real_time=in_real_time))
+        else:
+            continue
+        nouns[noun] = None
+        acknowledged += len(each.acknowledged())
+        count += len(missed)
+        lost += [(key, change, read) for change, read in missed[: SHOWN_MAX - len(lost)]]
+    if not count:
+        return verdict
+    if not isinstance(verdict, Invalid):
+        found = tuple(
+            anomaly(
+                "lasting-loss",
+                "Jepsen, final reads",
+                (change, read),
+                f"a final read of {describe_key(key)} by process {read.process} lacks a change that"
+                f" was acknowledged to process {change.process}",
+                (describe_op(change)[:200], describe_op(read)[:200]),
+            )
+            for key, change, read in lost
+        )
+        verdict = Invalid(found, more=count - len(found))
+    return with_loss(verdict, count, acknowledged, " and ".join(nouns))
+
+
+def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
+    """Return ``verdict`` with the number of written keys that a run's final reads did not cover."""
+    if history.last_reads_from in (0, FOREVER):
+        return verdict
+    unread: set[str] = set()
+    read: set[str] = set()
+    has_tried = False
+    for op in history.ops:
+        steps = steps_of(op.call)
+        if op.invoked < history.last_reads_from:
+            if not isinstance(op.outcome, Failed):
+                unread.update(step.key for step in steps if isinstance(step, _CHANGES))
+        elif all(isinstance(step, Read | Poll | Dequeue) for step in steps):
+            has_tried = True
+            if isinstance(op.outcome, Ok):
+                read.update(step.key for step in steps)
+    # Some workloads store nothing that could be read at the end.
+    count = len(unread - read) if has_tried else 0
+    reason = "written keys without a final read"
+    return leaving_out(verdict, ((reason, count),)) if count else verdict
+
+
+_Seen = Sequence[tuple[Op, Value]]
+"""The final reads of one key, each with the value that it returned."""
+
+
+@dataclass(slots=True)
+class _Object:
+    """The calls on one key: the steps that may have changed it, and its reads by their index."""
+
+    initial: Value
+    changes: list[tuple[Op, Call | Micro]] = field(default_factory=list)
+    reads: dict[int, tuple[Op, Value]] = field(default_factory=dict)
+
+    def consists_of(self, *kinds: type) -> bool:
+        return bool(self.changes) and all(isinstance(step, kinds) for _, step in self.changes)
+
+    def acknowledged(self) -> list[tuple[Op, Call | Micro]]:
+        return [(op, step) for op, step in self.changes if isinstance(op.outcome, Ok)]
+
+    def missing_elements(self, seen: _Seen) -> Iterator[tuple[Op, Op]]:
+        """Yield (addition, final read) for each acknowledged element that such a read lacks."""
+        shown = [
+            (read, set(map(identity, elements_of(value))))
+            for read, value in seen
+            if isinstance(value, tuple | None)  # Appends to a text have no elements.
+        ]
+        for op, step in self.acknowledged():
+            name = identity(_written(step))
+            lacking = (read for read, names in shown if name not in names and precedes(op, read))
+            if (read := next(lacking, None)) is not None:
+                yield op, read
+
+    def missing_increments(self, seen: _Seen) -> list[tuple[Op, Op]]:
+        """Return the fewest increments whose loss explains the lowest final read, each with it."""
+        steps = [(op, step.by) for op, step in self.changes if isinstance(step, Increment)]
+        start = self.initial if isinstance(self.initial, int) else 0
+        most: list[tuple[Op, Op]] = []
+        for read, value in seen:
+            if not isinstance(value, int | None):
+                continue
+            due = [(op, by) for op, by in steps if by > 0 and _is_due(op, read)]
+            least = start + sum(by for _, by in due) + sum(by for _, by in steps if by < 0)
+            short, missed = least - (value or 0), []
+            for op, by in sorted(due, key=lambda each: -each[1]):
+                if short > 0:
+                    missed.append((op, read))
+                    short -= by
+            most = max(most, missed, key=len)
+        return most
+
+    def missing_writes(self, seen: _Seen, *, in_real_time: bool) -> Iterator[tuple[Op, Op]]:
+        """Yield (write, final read) for each acknowledged write that is newer than such a read.
+
+        Without real time, only the initial value is known to be older than a write.
+        """
+        origins = [
+            (read, writers)
+            for read, value in seen
+            for writers in ([op for op, step in self.changes if same(_written(step), value)],)
+            if (in_real_time if writers else value is None or same(value, self.initial))
+        ]
+        for op, _ in self.acknowledged():
+            for read, writers in origins:
+                if precedes(op, read) and all(_is_due(writer, op) for writer in writers):
+                    yield op, read
+                    break
+
+
+def _objects(history: History) -> dict[str, _Object]:
+    objects: dict[str, _Object] = {}
+
+    def at(key: str) -> _Object:
+        if key not in objects:
+            objects[key] = _Object(history.initial.contents.get(key))
+        return objects[key]
+
+    for op in history.ops:
+        for key, value in values_read(op):
+            at(key).reads[op.index] = op, value
+        for step in steps_of(op.call):
+            if not isinstance(step, Read) and not _had_no_effect(op):
+                at(step.key).changes.append((op, step))
+    return objects
+
+
+def _had_no_effect(op: Op) -> bool:
+    match op.call, op.outcome:
+        case CompareAndSet(expected=expected), Ok(values=(held,)):
+            return not same(held, expected)
+        case Put(), Ok(values=values):
+            return values != (True,)
+        case _:
+            return isinstance(op.outcome, Failed)
+
+
+def _is_due(change: Op, later: Op) -> bool:
+    """Return whether ``change`` was acknowledged before ``later`` began."""
+    return isinstance(change.outcome, Ok) and precedes(change, later)
+
+
+def _written(step: Call | Micro) -> Value:
+    match step:
+        case Write(value=value) | Put(value=value) | CompareAndSet(replacement=value):
+            return value
+        case Add(element=element) | Append(element=element):
+            return element
+        case _:
+            raise AssertionError(f"{step} writes no value")

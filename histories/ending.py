@@ -1,0 +1,56 @@
+"""Find the final reads of a history: those that show what has lasted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from hearsay.histories.call import Call, Micro, Ok, Read, Txn, Value
+from hearsay.histories.history import History
+from hearsay.histories.op import Op
+
+
+def has_ending(history: History) -> bool:
+    """Return whether the history says which reads are final: it is a run's, or marks them."""
+    return history.last_reads_from > 0 or any(op.final for op in history.ops)
+
+
+def final_reads(reads: Iterable[Op], history: History, *, is_told: bool) -> list[Op]:
+    """Return the final ones among the answered ``reads`` of one key, given in order of invocation.
+
+    In a run, that is each node's last read since ``History.last_reads_from``. In a file, it is
+    every read with the mark ``:final?``. In a file without any mark, it is the read that was
+    invoked last, as in Jepsen.
+
+    Args:
+        is_told: The result of ``has_ending`` for the whole history.
+    """
+    if not is_told:
+        return list(reads)[-1:]
+    if not history.last_reads_from:
+        return [op for op in reads if op.final]
+    late = (op for op in reads if op.invoked >= history.last_reads_from)
+    return list({op.node or op.process: op for op in late}.values())
+
+
+def final_indices(history: History) -> frozenset[int]:
+    """Return the indices of the reads that the history declares final, for any of their keys."""
+    if not has_ending(history):
+        return frozenset()
+    reads: dict[str, list[Op]] = {}
+    for op in history.ops:
+        for key, _ in values_read(op):
+            reads.setdefault(key, []).append(op)
+    finals = (final_reads(of_key, history, is_told=True) for of_key in reads.values())
+    return frozenset(op.index for of_key in finals for op in of_key)
+
+
+def steps_of(call: Call) -> tuple[Call | Micro, ...]:
+    """Return the steps of a transaction; any other call is its own only step."""
+    return call.micro if isinstance(call, Txn) else (call,)
+
+
+def values_read(op: Op) -> Iterator[tuple[str, Value]]:
+    """Yield (key, value) for each step of ``op``, if it was answered and does nothing but read."""
+    steps = steps_of(op.call)
+    if isinstance(op.outcome, Ok) and all(isinstance(step, Read) for step in steps):
+        yield from zip((step.key for step in steps), op.outcome.values, strict=True)

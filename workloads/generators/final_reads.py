@@ -1,0 +1,166 @@
+"""The final reads of a run: every key is read from every node."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, replace
+from typing import Final, TypeVar
+
+from hearsay.histories.call import Call, Ok, Poll, Txn
+from hearsay.histories.op import FOREVER, Nanos
+from hearsay.workloads.generators.base import (
+    EXHAUSTED,
+    Completion,
+    Context,
+    Generator,
+    Invoke,
+    Pending,
+    Step,
+)
+from hearsay.workloads.generators.draws import Draws, draw
+
+LATEST: Final = 10
+"""The number of most recently used keys that every worker reads, not just one at each node."""
+
+MISSES_MAX: Final = 10
+"""A worker gives up after this many unanswered reads in a row: its node does not serve reads."""
+
+PAUSE: Final = Nanos(500_000_000)
+"""The nanoseconds before a read is repeated."""
+
+ROUNDS_MAX: Final = 20
+"""The most rounds of reads. Lagging nodes thus get ten seconds to catch up, as in Maelstrom."""
+
+Item = TypeVar("Item")
+
+
+def read_all(reads: Iterable[Call], *, may_lag: bool = False) -> Generator:
+    """Return a generator that makes each of ``reads``, latest key first, at every node.
+
+    Reads on which nodes disagree are made again after a pause, so that a node's last answer is the
+    one that lasts. A poll is continued until it delivers nothing.
+
+    Args:
+        may_lag: True if even nodes that agree may all be behind. All reads are then made twice.
+    """
+    return _Round(sampled(reads), is_repeated=may_lag)
+
+
+def sampled(latest_first: Iterable[Item]) -> tuple[Item, ...]:
+    """Shuffle all but the ``LATEST`` items, so that reads that run out of time cover the whole run.
+
+    The number of items is the seed.
+    """
+    items = list(latest_first)
+    draws = Draws(len(items))
+    for at in range(LATEST, len(items)):
+        number, draws = draw(draws)
+        other = at + number % (len(items) - at)
+        items[at], items[other] = items[other], items[at]
+    return tuple(items)
+
+
+@dataclass(frozen=True, slots=True)
+class _Reader:
+    """One worker's share of a round.
+
+    Attributes:
+        todo: The reads without an answer so far; the first is the current one.
+        due: The earliest time for the next call.
+        rest: The poll that continues the current read, if that has delivered messages.
+        is_waiting: True while a call of this reader is in flight.
+        misses: The number of unanswered calls since the last answered one.
+        answers: Each finished read, with what it showed.
+    """
+
+    todo: tuple[Call, ...]
+    due: Nanos
+    rest: Call | None = None
+    is_waiting: bool = False
+    misses: int = 0
+    answers: tuple[tuple[Call, Hashable], ...] = ()
+
+    def after(self, completion: Completion) -> _Reader:
+        read, others, outcome = self.todo[0], self.todo[1:], completion.outcome
+        if not isinstance(outcome, Ok):
+            misses = self.misses + 1
+            todo = (*others, read) if misses < MISSES_MAX else ()
+            return _Reader(
+                todo, Nanos(completion.time + PAUSE), misses=misses, answers=self.answers
+            )
+        # The order within a collection is not compared: a set has none.
+        shown: Hashable = tuple(frozenset(v) if isinstance(v, tuple) else v for v in outcome.values)
+        match completion.call, outcome.values:
+            case Txn(key, (Poll(log, int() as start),)), ((*_, int() as last, _),) if last >= start:
+                rest = Txn(key, (Poll(log, last + 1),))
+                return _Reader(self.todo, self.due, rest, answers=self.answers)
+            case Txn(micro=(Poll(start=end),)), _:
+                shown = end
+            case _:
+                pass
+        return _Reader(others, self.due, answers=(*self.answers, (read, shown)))
+
+
+@dataclass(frozen=True, slots=True)
+class _Round:
+    """Makes ``reads`` once at every node, from the time ``due`` on; then begins the next round.
+
+    ``readers`` has one entry for each worker, once the round has begun.
+    """
+
+    reads: tuple[Call, ...]
+    is_repeated: bool = False
+    number: int = 1
+    due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
+    readers: tuple[_Reader, ...] = ()
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if not self.reads:
+            return EXHAUSTED, self
+        if not self.readers:
+            return replace(self, readers=self._shares(context)).next(context)
+        if not any(reader.todo for reader in self.readers):
+            due = Nanos(context.now + PAUSE)
+            return _Round(self._unsettled(), number=self.number + 1, due=due).next(context)
+        until = FOREVER
+        for process in context.free:
+            worker = process % context.concurrency
+            reader = self.readers[worker]
+            if reader.todo and reader.due <= context.now:
+                after = self._with(worker, replace(reader, is_waiting=True))
+                return Invoke(process, reader.rest or reader.todo[0]), after
+            if reader.todo:
+                until = min(until, reader.due)
+        return Pending(until), self
+
+    def update(self, completion: Completion) -> Generator:
+        if not self.readers:
+            return self
+        worker = completion.process % len(self.readers)
+        reader = self.readers[worker]
+        return self._with(worker, reader.after(completion)) if reader.is_waiting else self
+
+    def _shares(self, context: Context) -> tuple[_Reader, ...]:
+        """Divide the reads among the workers at each node."""
+        common = LATEST if self.number == 1 else 0
+        readers = []
+        for worker in range(context.concurrency):
+            rank, node = divmod(worker, context.nodes)
+            at_node = len(range(node, context.concurrency, context.nodes))
+            share = (*self.reads[:common], *self.reads[common + rank :: at_node])
+            readers.append(_Reader(share, self.due))
+        return tuple(readers)
+
+    def _unsettled(self) -> tuple[Call, ...]:
+        """Return the reads of the next round."""
+        if self.number == ROUNDS_MAX:
+            return ()
+        shown: dict[Call, set[Hashable]] = {}
+        for reader in self.readers:
+            for read, answer in reader.answers:
+                shown.setdefault(read, set()).add(answer)
+        return tuple(read for read, all_ in shown.items() if self.is_repeated or len(all_) > 1)
+
+    def _with(self, worker: int, reader: _Reader) -> _Round:
+        readers = (*self.readers[:worker], reader, *self.readers[worker + 1 :])
+        return _Round(self.reads, self.is_repeated, self.number, self.due, readers)
