@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import Final
 
@@ -18,9 +16,6 @@ _OUR_ERA: Final = 10**9, 4 * 10**9
 
 _YEARS_NS: Final = 10**17
 """About three years.  Larger times are read as wall-clock times, and shifted to begin at 0."""
-
-_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?")
-_DATE: Final = re.compile(r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:[.,](\d+))? ?(Z|[+-][\d:]+)?")
 
 
 def guess_unit(times: Sequence[float]) -> str | None:
@@ -44,28 +39,3 @@ def in_nanoseconds(times: Sequence[float], unit: str) -> list[int]:
     nanos, earliest = UNITS[unit], min(times)
     origin = 0 if 0 <= earliest * nanos < _YEARS_NS else earliest
     return [round((time - origin) * nanos) for time in times]
-
-
-def parse_time(text: str) -> float | None:
-    """Return the number in a text such as "12" or "1.5", or else the result of ``parse_date``."""
-    number = _NUMBER.fullmatch(text)
-    if number is None:
-        return parse_date(text)
-    return float(text) if number[1] else int(text)
-
-
-def parse_date(text: str) -> int | None:
-    """Return the nanoseconds from 1970 to a time in ISO 8601; ``None`` for any other text.
-
-    A time without a zone is taken as UTC.
-    """
-    parts = _DATE.fullmatch(text)
-    if parts is None:
-        return None
-    seconds, fraction, zone = parts.groups("")
-    try:
-        moment = datetime.fromisoformat(seconds + zone)
-    except ValueError:
-        return None
-    whole = int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp())
-    return whole * SECOND + int(fraction[:9].ljust(9, "0"))  # ``datetime`` keeps only microseconds.

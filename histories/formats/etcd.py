@@ -208,7 +208,7 @@ def _is_answered(operation: _Operation) -> bool:
 
 
 class _Store:
-    """What a whole report shows of the store: its keys, their revisions, and their leases."""
+    """The store as a whole report shows it: its keys, their revisions, and their leases."""
 
     def __init__(self, operations: Sequence[_Operation], left_out: Counter[str]) -> None:
         self._left_out = left_out

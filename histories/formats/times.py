@@ -18,11 +18,12 @@ from operator import le, lt
 from statistics import median_low
 from typing import Final
 
+from hearsay.histories.formats.dates import parse_date, parse_time
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.form import Unreadable
 from hearsay.histories.op import FOREVER
 from hearsay.histories.quantities import counted_phrase, describe_duration
-from hearsay.histories.time_units import UNITS, guess_unit, in_nanoseconds, parse_date, parse_time
+from hearsay.histories.time_units import UNITS, guess_unit, in_nanoseconds
 
 SLACK_NS: Final = 1_000_000
 """The most nanoseconds by which jitter puts a time out of order.

@@ -32,7 +32,7 @@ _ENTRIES_MAX: Final = 20_000
 
 @dataclass(frozen=True, slots=True)
 class _Shown:
-    """What a file shows: its format, the names of its calls, and its history in some form."""
+    """A file's format, the names of its calls, and its history in some form."""
 
     format: str
     functions: frozenset[str]
