@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Valid, Verdict, combine
+from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict, combine
 from hearsay.harness.driver.driver import Phase
 from hearsay.harness.driver.planning import plan_faults
 from hearsay.harness.errors import BadInput, EnvironmentFailure
@@ -51,6 +51,15 @@ class JudgedRun:
     @property
     def verdict(self) -> Verdict:
         return combine(self.verdicts.values())
+
+    @property
+    def is_unharmed(self) -> bool:
+        """Return whether the run is inconclusive for one reason only: no fault took effect."""
+        match {name: one for name, one in self.verdicts.items() if not isinstance(one, Valid)}:
+            case {"faults": Inconclusive(cause=Cause.NOTHING_TO_CHECK), **others}:
+                return not others
+            case _:
+                return False
 
     @property
     def faults(self) -> tuple[str, ...]:

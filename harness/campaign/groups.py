@@ -85,9 +85,9 @@ class Group:
 
 
 def grouped(findings: Findings) -> list[Group]:
-    """Group all runs that are not valid: proven violations first, then the largest groups."""
+    """Group all failed runs: proven violations first, then the largest groups."""
     groups: dict[str, list[Group]] = {}
-    failures = [ran for ran in findings.ran.values() if ran.verdict != "valid"]
+    failures = [ran for ran in findings.ran.values() if ran.has_failed]
     for failure in sorted(failures, key=lambda ran: _best_first(ran, findings)):
         finding = finding_of(failure)
         there = groups.setdefault(finding, [])

@@ -28,12 +28,20 @@ from hearsay.harness.files import read_json, replace_file, writing
 
 SCHEMA_VERSION: Final = 1
 
+UNHARMED: Final = "unharmed"
+"""The verdict of a run that passed every check, but in which no fault took effect.
+
+Such a run proves nothing, but chance makes a few in every large campaign. So they are counted
+apart, and only too many of them make the campaign inconclusive.
+"""
+
 
 class Ran(Struct, frozen=True, kw_only=True, tag=True):
     """The result of a task.
 
     Attributes:
-        verdict: "valid", "invalid", "inconclusive", or "environment" if it could not be run.
+        verdict: "valid", "invalid", "inconclusive", ``UNHARMED``, or "environment" if it could not
+            be run.
         sentence: The verdict as a sentence.
         found: "checker: kind" for each kind of anomaly, in the order in which they appeared.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
@@ -54,8 +62,8 @@ class Ran(Struct, frozen=True, kw_only=True, tag=True):
         return "ran", self.task, 0
 
     @property
-    def code(self) -> ExitCode:
-        return CODES[self.verdict]
+    def has_failed(self) -> bool:
+        return self.verdict not in {"valid", UNHARMED}
 
 
 class RanAgain(Struct, frozen=True, kw_only=True, tag=True):

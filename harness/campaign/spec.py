@@ -4,6 +4,7 @@
 
     canary = "stale-read"            # a bug that must be caught, or no run counts as valid
     keep = "failures"                # or "all" runs
+    unharmed_percent = 5             # at most this share of runs may have no fault that took effect
 
     [budget]
     seconds = 3600                   # for the whole campaign
@@ -114,13 +115,16 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     Attributes:
         name: The name of the campaign; by default that of the file.
         canary: A bug of the zoo that must be caught, or "none".
-        keep: The runs that stay in the store: those that are not valid ("failures"), or "all".
+        keep: The runs that stay in the store: those that failed ("failures"), or "all".
+        unharmed_percent: The campaign is inconclusive if no fault took effect in more than this
+            share of its live runs, or of its simulated runs.
     """
 
     matrix: tuple[Matrix, ...]
     name: str = ""
     canary: str = "stale-read"
     keep: Literal["failures", "all"] = "failures"
+    unharmed_percent: float = 5.0
     budget: CampaignBudget = CampaignBudget()
 
 
@@ -201,6 +205,8 @@ def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
     if spec.canary != NO_CANARY and spec.canary not in CATALOGUE:
         yield ("canary",), not_a_bug(spec.canary, CATALOGUE)
+    if not 0 <= spec.unharmed_percent < 100:
+        yield ("unharmed_percent",), f"{spec.unharmed_percent:g} must be at least 0 and below 100"
     if not spec.matrix:
         yield ("matrix",), "is missing, so there is nothing to run"
     for name in CampaignBudget.__struct_fields__:

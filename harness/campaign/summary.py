@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from enum import Enum
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Final
 from msgspec import Struct, structs
 
 from hearsay.harness.campaign.groups import Group
-from hearsay.harness.campaign.records import CODES, CampaignRecord, Findings, Ran
+from hearsay.harness.campaign.records import CODES, UNHARMED, CampaignRecord, Findings, Ran
 from hearsay.harness.campaign.spec import NO_CANARY
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.errors import BadInput
@@ -25,7 +26,7 @@ MEMBERS_MAX: Final = 20
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
 
-VERDICTS: Final = tuple(CODES)
+VERDICTS: Final = (*CODES, UNHARMED)
 NOT_RUN: Final = "not run"
 
 
@@ -96,7 +97,12 @@ class Cell(Struct, frozen=True, kw_only=True):
 
 
 class Summary(Struct, frozen=True, kw_only=True):
-    """The contents of ``summary.json``.  ``counts`` has the number of runs for each verdict."""
+    """The contents of ``summary.json``.
+
+    Attributes:
+        counts: The number of runs for each verdict.
+        unharmed_percent: The share of unharmed runs that the campaign file allows.
+    """
 
     schema_version: int = SCHEMA_VERSION
     campaign: str
@@ -110,6 +116,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     exit_code: int
     tasks: int
     counts: dict[str, int]
+    unharmed_percent: float = 0.0
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
     table: tuple[Cell, ...]
@@ -122,6 +129,11 @@ class Summary(Struct, frozen=True, kw_only=True):
     def missed(self) -> tuple[str, ...]:
         """Return "live" and/or "simulated" if such runs were planned, but not one was made."""
         return _missed(self.table)
+
+    @property
+    def too_unharmed(self) -> tuple[str, ...]:
+        """Return "live" and/or "simulated" if no fault took effect in too many such runs."""
+        return _too_unharmed(self.table, self.unharmed_percent)
 
 
 def summarize(
@@ -151,6 +163,7 @@ def summarize(
         exit_code=code,
         tasks=len(tasks),
         counts=_counts(findings.ran.values()),
+        unharmed_percent=record.spec.unharmed_percent,
         canary=None
         if canary is None
         else CanarySummary(
@@ -165,15 +178,17 @@ def summarize(
 
 
 def _code(
-    record: CampaignRecord, findings: Findings, ending: Ending, table: Iterable[Cell]
+    record: CampaignRecord, findings: Findings, ending: Ending, table: Sequence[Cell]
 ) -> ExitCode:
     """Return the exit code of the campaign: the worst code of all its runs.
 
     A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
-    valid if it made none of its planned live runs, or none of its planned simulated runs.
+    valid if it made none of its planned live runs, or none of its planned simulated runs. Unharmed
+    runs count only if there are too many.
     """
-    codes = [ran.code for ran in findings.ran.values()]
-    if ending is Ending.INTERRUPTED or _missed(table):
+    codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict != UNHARMED]
+    too_unharmed = _too_unharmed(table, record.spec.unharmed_percent)
+    if ending is Ending.INTERRUPTED or _missed(table) or too_unharmed:
         codes.append(ExitCode.INCONCLUSIVE)
     if record.spec.canary != NO_CANARY:
         canary = findings.canary
@@ -257,11 +272,25 @@ def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
 
 def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
     """Return the kinds of run ("live", "simulated") that were planned but not made at all."""
-    made: dict[str, int] = {}
+    return tuple(world for world, made in _by_world(table).items() if not made.total())
+
+
+def _too_unharmed(table: Iterable[Cell], percent: float) -> tuple[str, ...]:
+    """Return the kinds of run of which more than ``percent`` were unharmed.
+
+    Each kind counts by itself; otherwise the many simulated runs would hide the few live ones.
+    """
+    worlds = _by_world(table).items()
+    return tuple(world for world, made in worlds if 100 * made[UNHARMED] > percent * made.total())
+
+
+def _by_world(table: Iterable[Cell]) -> dict[str, Counter[str]]:
+    """Count the verdicts of the live runs and of the simulated runs, as far as any were planned."""
+    made: dict[str, Counter[str]] = {}
     for cell in table:
-        runs = sum(cell.counts[verdict] for verdict in VERDICTS)
-        made[cell.world] = made.get(cell.world, 0) + runs
-    return tuple(world for world, runs in made.items() if not runs)
+        made.setdefault(cell.world, Counter()).update(cell.counts)
+        del made[cell.world][NOT_RUN]
+    return made
 
 
 def _place(task: Task) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias, assert_never
 from msgspec import Struct
 
 from hearsay.checker.base import Budget
-from hearsay.harness.campaign.records import Canary, Ran, RanAgain, Record, Shrunk
+from hearsay.harness.campaign.records import UNHARMED, Canary, Ran, RanAgain, Record, Shrunk
 from hearsay.harness.campaign.spec import CampaignBudget
 from hearsay.harness.campaign.task import Task
 from hearsay.harness.errors import EnvironmentFailure, HarnessError
@@ -46,8 +46,8 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
 
     Attributes:
         store: The run store, a directory that all workers see under this path.
-        keep: "all" to keep every run in the store, or "failures" to keep only runs that are not
-            valid.
+        keep: "all" to keep every run in the store, or "failures" to keep only runs that
+            failed.
     """
 
     store: str
@@ -108,7 +108,7 @@ def perform(place: WorkerSettings, item: Item) -> Record:
     try:
         match item:
             case Run(task=task):
-                return _ran(task, _do(place, task), clock)
+                return _ran(place, task, clock)
             case RunAgain(task=task):
                 return _ran_again(item, _do(place, task), clock)
             case Shrink():
@@ -187,14 +187,19 @@ def _word(done: JudgedRun) -> str:
     return "environment" if of_verdict(done.verdict) is ExitCode.ENVIRONMENT else word(done.verdict)
 
 
-def _ran(task: Task, done: JudgedRun, clock: RunClock) -> Ran:
+def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
+    done = _do(place, task)
+    run = done.run
+    if done.is_unharmed and run is not None and place.keep != "all":
+        _store(place).forget(run)
+        run = None
     return Ran(
         task=task.number,
-        verdict=_word(done),
+        verdict=UNHARMED if done.is_unharmed else _word(done),
         sentence=sentence(done.verdict),
         found=anomalies(dict(done.verdicts)),
         faults=done.faults,
-        run=_name(done.run),
+        run=_name(run),
         seconds=_seconds(clock),
     )
 

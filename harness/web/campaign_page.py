@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, assert_never
 
+from hearsay.harness.campaign.records import UNHARMED
 from hearsay.harness.campaign.summary import (
     NOT_RUN,
     VERDICTS,
@@ -23,6 +24,7 @@ _TONES: Final = {
     "invalid": "bad",
     "inconclusive": "doubtful",
     "environment": "broken",
+    UNHARMED: "muted",
     NOT_RUN: "muted",
 }
 _WORDS: Final = {**{word: word for word in (*VERDICTS, NOT_RUN)}, "environment": "could not run"}
@@ -52,13 +54,24 @@ def sentence(summary: Summary) -> str:
         return f"{failing:,} of {done} failed, apparently for {counted(causes, 'reason')}."
     if not summary.done:
         return "Nothing was run."
-    if summary.counts["valid"] == summary.done:
-        if summary.done < summary.tasks:
-            done = f"{summary.done:,} of {counted(summary.tasks, 'run')}"
-        missed = f", but no {summary.missed[0]} run was made" if summary.missed else ""
-        return f"Nothing wrong was found in {done}{missed}."
-    undecided = summary.done - summary.counts["valid"]
-    return f"No violation was found, but {undecided:,} of {done} could not be judged."
+    if undecided := summary.counts["inconclusive"] + summary.counts["environment"]:
+        return f"No violation was found, but {undecided:,} of {done} could not be judged."
+    if summary.done < summary.tasks:
+        done = f"{summary.done:,} of {counted(summary.tasks, 'run')}"
+    missed = f", but no {summary.missed[0]} run was made" if summary.missed else ""
+    return f"Nothing wrong was found in {done}{missed}{_unharmed(summary)}."
+
+
+def _unharmed(summary: Summary) -> str:
+    """Return the end of a sentence that says in how many runs no fault took effect, if in any."""
+    if not (count := summary.counts.get(UNHARMED)):
+        return ""
+    share = f"{summary.unharmed_percent:g}%"
+    if summary.too_unharmed:
+        judged = f"more than the {share} of {summary.too_unharmed[0]} runs that are allowed"
+    else:
+        judged = f"within the {share} that are allowed"
+    return f"; no fault took effect in {counted(count, 'run')}, which is {judged}"
 
 
 def _self_test(canary: CanarySummary | None) -> str:

@@ -124,10 +124,8 @@ def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
 
 def _write(chosen: Configuration) -> None:
     """Write the configuration file; raise ``BadInput`` rather than replace another cluster's."""
-    if (
-        chosen.file.exists()
-        and (other := load_configuration(chosen.file).cluster) != chosen.cluster
-    ):
+    other = load_configuration(chosen.file).cluster if chosen.file.exists() else chosen.cluster
+    if other != chosen.cluster:
         raise BadInput(
             f"{chosen.file}: describes the cluster {other!r}, and would be overwritten; name this"
             " file to run that cluster, or choose another folder with --data"

@@ -25,6 +25,7 @@ from hearsay.harness.campaign.conduct import Conductor, open_campaign, sweep
 from hearsay.harness.campaign.junit import junit
 from hearsay.harness.campaign.local_workers import LocalWorkers
 from hearsay.harness.campaign.records import (
+    UNHARMED,
     CampaignDirectory,
     CampaignRecord,
     Canary,
@@ -200,7 +201,7 @@ class _Screen:
         match record:
             case Ran():
                 self._counts[record.verdict] += 1
-                if record.verdict != "valid":
+                if record.has_failed:
                     self._say_failure(record)
             case Canary(seed=None, bug=bug):
                 said = f"the planted bug {bug} (the canary) was not caught"
@@ -219,7 +220,7 @@ class _Screen:
             self._console.print(f"{done:,} of {counted(total, 'run')}: {said}", style="dim")
 
     def _say_failure(self, ran: Ran) -> None:
-        failing = sum(count for verdict, count in self._counts.items() if verdict != "valid")
+        failing = self._counts.total() - self._counts["valid"] - self._counts[UNHARMED]
         if failing > SHOWN_MAX:
             return
         self._console.print(
