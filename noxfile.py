@@ -105,6 +105,17 @@ def databases(session: nox.Session) -> None:
     session.run(PYTHON, "-m", "tests.databases.run", *session.posargs)
 
 
+@nox.session
+def portable(session: nox.Session) -> None:
+    """Install the wheel as an unprivileged user under the newest Python at hand, and use it.
+
+    Python comes from micromamba or uv, if one of them is there.
+    """
+    can_fetch = any(map(shutil.which, ("micromamba", "uv")))
+    _install(session, "postgresql", *(() if can_fetch else ("python3-venv",)))
+    session.run(PYTHON, "-m", "tests.portable")
+
+
 def _install(session: nox.Session, *packages: str) -> None:
     """Install Debian packages, unless all are installed or this machine has no ``dpkg``."""
     if not shutil.which("dpkg"):

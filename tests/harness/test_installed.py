@@ -29,16 +29,21 @@ def test_ours_and_theirs(hearsay_check):
 Run = Callable[..., "subprocess.CompletedProcess[str]"]
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Build the wheel and unpack it as an installer does."""
-    folder = tmp_path_factory.mktemp("wheel")
+def build_wheel(folder: Path) -> Path:
+    """Build Hearsay's wheel in ``folder``, and return its path."""
     source = folder / "source"  # Build in a copy, because the build leaves files behind.
     shutil.copytree(ROOT, source, symlinks=True, ignore=GENERATED)
     build = ("wheel", "--no-deps", "--no-build-isolation", "--quiet", "--wheel-dir", folder, source)
     subprocess.run([sys.executable, "-m", "pip", *build], check=True)
     (wheel,) = folder.glob("*.whl")
-    with ZipFile(wheel) as packed:
+    return wheel
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Build the wheel and unpack it as an installer does."""
+    folder = tmp_path_factory.mktemp("wheel")
+    with ZipFile(build_wheel(folder)) as packed:
         packed.extractall(folder / "site")
     return folder / "site"
 
