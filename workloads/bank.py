@@ -29,7 +29,6 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
-    EachWorker,
     Generator,
     Invoke,
     Phases,
@@ -39,6 +38,7 @@ from hearsay.workloads.generators.base import (
 )
 from hearsay.workloads.generators.combinators import UntilOk
 from hearsay.workloads.generators.draws import Draws, draw, draws_from
+from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.options import option
 
 STORE = "bank"
@@ -83,7 +83,7 @@ class Bank:
 
     def final_generator(self, calls: Iterable[Call]) -> Generator:
         del calls
-        return Phases((*self._opening(), EachWorker(once(_snapshot(self.options)))))
+        return Phases((*self._opening(), read_all([_snapshot(self.options)])))
 
     def _opening(self) -> Iterable[Generator]:
         """Yield generators that each transfer the amount 0, so that all accounts exist."""

@@ -17,7 +17,8 @@ from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.histories.call import Call, Read, Txn, Write
 from hearsay.histories.formats.forms.echoes import Echoes
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import EachWorker, Generator, once
+from hearsay.workloads.generators.base import Generator
+from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions
 
 
@@ -29,7 +30,7 @@ def _call(options: KeyOptions, key: Key, process: ProcessId, number: int) -> Cal
 def _last(calls: Iterable[Call]) -> Generator:
     """Return the generator of the final phase: every worker makes one more echo."""
     del calls
-    return EachWorker(once(Txn("last", (Write("last", 1), Read("last")))))
+    return read_all([Txn("last", (Write("last", 1), Read("last")))])
 
 
 WORKLOAD: Final = KeyedWorkload(

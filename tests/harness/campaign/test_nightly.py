@@ -10,8 +10,11 @@ import pytest
 from hearsay.checker.verdict import Cause, Inconclusive, Verdict
 from hearsay.harness.campaign.spec import combinations, read_spec
 from hearsay.harness.judged_run import JudgedRun
+from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.history import History
+from hearsay.histories.op import Nanos, ProcessId
 from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.generators.base import Completion, Context, Invoke
 from tests.checker.verdicts import valid
 from tests.harness.cli.hearsay import hearsay
 from tests.harness.run.test_index import INVALID
@@ -69,3 +72,17 @@ def test_a_fault_that_hit_nobody_is_counted_apart(tmp_path: Path, percent: int, 
     counts = json.loads(summary.read_text())["counts"]
     assert (counts["valid"], counts["unharmed"]) == (1, 1)
     assert not list(tmp_path.glob("runs/*/*/run.json")), "only failed runs are kept"
+
+
+@pytest.mark.parametrize("workload", ["echo", "bank"])
+def test_one_burst_of_losses_cannot_take_all_final_reads(workload: str) -> None:
+    generator, reads = WORKLOADS[workload].final_generator(()), 0
+    for second in range(30):
+        now, process = Nanos(second * 10**9), ProcessId(0)
+        step, generator = generator.next(Context(now, (process,), 1))
+        if isinstance(step, Invoke):
+            is_read = not isinstance(step.call, Transfer)
+            reads += is_read
+            outcome = Indeterminate("lost") if is_read else Ok()
+            generator = generator.update(Completion(now, process, step.call, outcome))
+    assert reads > 1
