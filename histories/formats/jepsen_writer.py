@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, assert_never, cast
 
 from hearsay.histories.call import (
@@ -34,6 +34,7 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
+from hearsay.histories.ending import final_indices
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.forms.base import in_edn
 from hearsay.histories.history import FaultWindow, History
@@ -83,7 +84,8 @@ def lines_of(history: History) -> list[Line]:
     indeterminate call gets an ``:info`` completion at the end of the history. In a history with
     transfers, each ``Txn`` is written as a ``:read`` of balances. In any other history with
     transactions, a single read, write or append becomes a ``:txn`` too. The sum that an increment
-    returned is left out: Jepsen's entry has room only for the amount.
+    returned is left out: Jepsen's entry has room only for the amount. The completions of final
+    reads have the mark ``:final?``.
     """
     end = _end(history)
     kinds = {type(op.call) for op in history.first_of_each_function()}
@@ -93,6 +95,13 @@ def lines_of(history: History) -> list[Line]:
         line
         for op in history.ops
         for line in _of_op(op, _in_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
+    ]
+    finals = final_indices(history)
+    lines = [
+        replace(line, more=f"{line.more}, :final? true")
+        if line.op is not None and line.op.index in finals
+        else line
+        for line in lines
     ]
     lines += _moves(history.ops)
     lines += [line for fault in history.faults for line in _of_fault(fault)]

@@ -14,6 +14,7 @@ from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.verdict_file import read_verdicts, sentence, write_verdicts
 from hearsay.histories.call import Ok
+from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
@@ -208,3 +209,13 @@ def test_the_verdict_counts_the_written_keys_that_were_not_read_at_the_end() -> 
     verdict = judged(History(history.ops, (), Nanos(6)), "register")
     assert isinstance(verdict, Valid)
     assert verdict.note.endswith("left out: 1 written key without a final read")
+
+
+def test_an_export_marks_the_final_reads_so_that_none_excuses_another(tmp_path: Path) -> None:
+    history = parse_history(
+        "0: add s 1 [0, 1]\n0: add s 2 [2, 3]\n1: read s -> [1] [4, 7]\n2: read s -> [1, 2] [5, 6]"
+    )
+    path = tmp_path / "history.edn"
+    path.write_text("\n".join(jepsen_edn(History(history.ops, (), Nanos(4)))))
+    form = question_of(CheckOptions(workload="broadcast")).form
+    assert loss_of(judged(read_history(path, form).history, "broadcast")) == ONE_LOST
