@@ -247,6 +247,8 @@ def _judged(
     # For registers only cycles count: a read that is wrong by itself says nothing about the order.
     without = broken if kind.lists else ruled_out_by(cycle.name for cycle in cycles.found)
     orders = Orders(inferred, graph, budget, lists=kind.lists, broken=without)
+    if cycles.undecided and budget.deadline():  # That no cycle was found then proves nothing.
+        orders.known = dict.fromkeys(IMPLIES, Solution.TOO_LONG) | orders.known
     answers = {model: orders.answer(model) for model in models if model not in broken}
     without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
     if explains and (without_order or not frozenset(broken).isdisjoint(models)):

@@ -160,7 +160,8 @@ class Orders:
             return own if own is not Solution.TOO_LARGE else self._implied(same, DEMANDS) or own
         if same in _ANY_ORDER or self._cycles_tell_of(same):
             return Solution.ORDER
-        if (implied := self._implied(model, DEMANDS)) is not None:
+        free = ["serializable"] if self._lists else []  # The check for cycles has decided it.
+        if (implied := self._implied(model, [*free, *DEMANDS])) is not None:
             return implied
         if tries_cases and same in FORBIDS:
             self.known[model] = self.known[same] = self.cases(same).answer()
