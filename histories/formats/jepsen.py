@@ -167,8 +167,8 @@ def _by_nemesis(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
 
 _DIGITS: Final = re.compile(r"[0-9]{1,19}")
 _FIELDS: Final = ("process", "type", "f", "time", "key")
-_ORDINARY: Final = frozenset(
-    (*_FIELDS, "value", "error", "final?", "client", "index", "node", "exception", "debug")
+_ORDINARY: Final = frozenset({*_FIELDS, "value", "error", "final?", "client"}).union(
+    ("index", "op-index", "node", "exception", "debug")
 )
 """The fields that are used, or that Jepsen adds without changing what an entry means."""
 

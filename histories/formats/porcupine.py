@@ -298,7 +298,7 @@ class _Struct:
         return next((self._left.pop(name) for name in names if name in self._left), None)
 
     def flag(self, *names: str) -> bool | None:
-        """Like ``take``, but only for a field that is true or false, or 1 or 0."""
+        """Remove and return the first of these fields that is true or false, or 1 or 0."""
         flags = [name for name in names if self._left.get(name) in (True, False)]
         return bool(self.take(*flags)) if flags else None
 

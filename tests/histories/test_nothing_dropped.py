@@ -184,6 +184,7 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
         ("mutex", "acquire nil -> true; acquire nil -> _", "false", "true"),
         ("set", "add 1 -> 1; add 2 -> false; remove 3 -> 3; read nil -> _", "#{1}", "#{1 2}"),
         ("set", "add 1 -> 1; contains 1 -> true; remove 1 -> 1; contains 1 -> _", "false", "true"),
+        ("set", "add [0 1] -> nil; read [0 nil] -> _", "[0 [1]]", "[1]"),
         ("counter", "add 1.0 -> 1; read nil -> 1; read nil -> _", "1.0", "1.5"),
         ("list-append", "append 1 -> 1; read nil -> [1]; read nil -> _", "[1]", "nil"),
         ("--workload set-full", "add 1 -> 1; read nil -> #{1}; read nil -> _", "#{1}", "nil"),
@@ -212,7 +213,7 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
     ],
 )  # fmt: skip
 def test_a_value_decides(asked: str, calls: str, valid: str, invalid: str, tmp_path: Path) -> None:
-    """One process makes ``calls``, with ``valid`` or ``invalid`` at the "_"; "?" is a time-out."""
+    # One process makes ``calls``, with ``valid`` or ``invalid`` at the "_"; "?" is a time-out.
     path = tmp_path / "history.edn"
     for expected, value in (("valid", valid), ("invalid", invalid)):
         path.write_text(in_jepsens_words(calls.replace("_", value)))
@@ -293,7 +294,7 @@ def test_op_codes_are_renamed_before_they_are_read(rename: dict[str, str], tmp_p
 
 @pytest.mark.parametrize(("expected", "old"), [("valid", -1), ("invalid", 599)])
 def test_a_refused_cas_counts_in_a_long_history(expected: str, old: int, tmp_path: Path) -> None:
-    """Long histories go to the algorithms for registers, which cannot judge such an answer."""
+    # Long histories go to the algorithms for registers, which cannot judge such an answer.
     calls: list[Call] = [("put", {"Value": value}, {}) for value in range(600)]
     calls += [("cas", {"Old": old, "New": 0}, False), ("get", {}, 599)]
     (path := tmp_path / "operations.json").write_text(json.dumps(porcupines(calls)))

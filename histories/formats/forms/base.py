@@ -216,10 +216,13 @@ def unanswered(completion: HistoryEntry | None) -> Outcome:
 def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     """Return whether every call has a key in its value, and at least one a ``[key value]`` pair.
 
-    In a file without invocations, every "ok" entry must have one.
+    An answer may lack the key, unless it is a list: then nobody could tell it from a pair.
     """
     calls = [entry for entry in entries if entry.type == "invoke"]
-    calls = calls or [entry for entry in entries if entry.type == "ok"]
+    answers = [entry for entry in entries if entry.type == "ok"]
+    if calls:
+        answers = [entry for entry in answers if isinstance(entry.value, list) and entry.f != "cas"]
+    calls += answers
     return all(entry.key is None and _pair(entry) is not None for entry in calls) and any(
         isinstance(entry.value, list) for entry in calls
     )

@@ -55,7 +55,7 @@ class Registers(Objects):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     only_key: ClassVar = "register"
     absent: ClassVar[Scalar] = None
-    """What the object holds after a delete."""
+    """The value that the object holds after a delete."""
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         deletes = any(entry.f in DELETES for entry in entries)
