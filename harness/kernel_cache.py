@@ -91,7 +91,7 @@ def _do_without_cache() -> None:
     """Make numba ignore ``cache=True``, which is an error if it finds no place to write to."""
     from numba.core.dispatcher import Dispatcher  # noqa: PLC0415  It is slow to import.
 
-    Dispatcher.enable_caching = lambda _: None
+    Dispatcher.enable_caching = lambda _: None  # type: ignore[method-assign, assignment]
 
 
 def _digest(root: Path) -> str:
