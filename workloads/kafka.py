@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import Final
 
 from hearsay.checker.by_workload.kafka import KafkaChecker
@@ -79,9 +78,9 @@ def _call(options: MixOptions, key: Key, process: ProcessId, number: int) -> Cal
     return Txn(key.name, (Poll(key.name) if polls else Send(key.name, key.unique),))
 
 
-def poll_all(calls: Iterable[Call], *, may_lag: bool = False) -> Generator:
+def poll_all(calls: Iterable[Call]) -> Generator:
     """Return the final reads: every log is polled at every node, from offset 0 to its end."""
-    return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=may_lag)
+    return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=True)
 
 
 WORKLOAD: Final = KeyedWorkload(
@@ -91,6 +90,6 @@ WORKLOAD: Final = KeyedWorkload(
     objects=Logs(),
     judges=(KafkaChecker(),),
     around=Consumers,
-    last=partial(poll_all, may_lag=True),
+    last=poll_all,
     reads=Consistency.LOCAL,
 )

@@ -9,9 +9,9 @@ offsets.
 
 Finds: events that a watch passes over (missed-event), shows twice (duplicate-event), in the wrong
 order (misordered-events) or before they are written (future-event), events that nobody wrote
-(unwritten-event), and transactions of which a watch shows only part (torn-transaction).
-Misses: watches that stop delivering events, because they cannot be told from slow ones.  The
-verdict only notes how many events no watch saw.
+(unwritten-event), transactions of which a watch shows only part (torn-transaction), and events that
+no watch has shown by the end of the run (lasting-loss).
+Misses: how late an event is shown.
 """
 
 from __future__ import annotations

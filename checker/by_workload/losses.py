@@ -181,10 +181,12 @@ class _Object:
 
 def _objects(history: History) -> dict[str, _Object]:
     objects: dict[str, _Object] = {}
+    # Without ``calls``, the history's own first operations have built the initial state.
+    initial = history.initial.contents if history.initial.calls else {}
 
     def at(key: str) -> _Object:
         if key not in objects:
-            objects[key] = _Object(history.initial.contents.get(key))
+            objects[key] = _Object(initial.get(key))
         return objects[key]
 
     for op in history.ops:

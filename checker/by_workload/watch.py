@@ -7,7 +7,8 @@ may leave out numbers.  The events of one transaction have the same revision, or
     1: txn { poll x 3 } -> [4, 2, 7, 5]     watched x from revision 3 on: saw event 2 of revision 4,
                                             and event 5 of revision 7
 
-A watch may be behind, so the latest events may be missing.
+A watch may be behind, so the latest events may be missing.  But an acknowledged event is lost if no
+watch ever shows it, although a run's final watches went on until nothing came.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ from typing import Final, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.answers import anomaly
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, concluded, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
-from hearsay.histories.op import Op, precedes
+from hearsay.histories.op import Nanos, Op, precedes
 from hearsay.histories.values import identity
 
 _SOURCE: Final = "etcd API guarantees, watch"
@@ -56,6 +57,11 @@ class _Event:
     refused: Op | None = None
     revisions: dict[int, Op] = field(default_factory=dict)
     seen: Op | None = None
+
+    @property
+    def acknowledged(self) -> Op | None:
+        """Return the first write of this event that was acknowledged, if any."""
+        return next((op for op in self.writes if isinstance(op.outcome, Ok)), None)
 
     def __str__(self) -> str:
         return f"event {describe_value(self.value)}"
@@ -97,7 +103,10 @@ class WatchChecker:
         events = [event for log in logs.values() for event in log.events.values()]
         unseen = sum(event.seen is None and bool(event.revisions) for event in events)
         observed = Observations(used=seen, what="events seen by watches")
-        return concluded(found, observed, f"{unseen:,} written but seen by no watch")
+        lost = [wrong for log in logs.values() for wrong in log.lost(history.last_reads_from)]
+        verdict = concluded(found + lost, observed, f"{unseen:,} written but seen by no watch")
+        acknowledged = sum(event.acknowledged is not None for event in events)
+        return with_loss(verdict, len(lost), acknowledged, "events")
 
 
 @dataclass(slots=True)
@@ -131,6 +140,15 @@ class _Log:
                 self.watches.append(watch)
             case _:
                 pass
+
+    def lost(self, last_reads_from: Nanos) -> Iterator[Anomaly]:
+        """Report acknowledged events that no watch saw, if a run's final watch got nothing."""
+        final = (watch for watch in self.watches if 0 < last_reads_from <= watch.op.invoked)
+        empty = [watch for watch in final if not watch.seen]
+        for event in self.events.values() if empty else ():
+            if event.seen is None and (write := event.acknowledged) is not None:
+                text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
+                yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
 
     def _event(self, value: Scalar) -> _Event:
         return self.events.setdefault(identity(value), _Event(value))

@@ -13,6 +13,7 @@ from hearsay.harness.judging.judge import judge
 from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.harness.run.options import RunOptions
 from hearsay.harness.run.verdict_file import read_verdicts, sentence, write_verdicts
+from hearsay.histories.beginning import with_beginning
 from hearsay.histories.call import Ok
 from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
@@ -167,6 +168,9 @@ def test_the_subkeys_of_a_sequential_file_come_from_the_write_of_their_key(tmp_p
 # --- runs --------------------------------------------------------------------------------
 
 
+LOGS = ("kafka", "watch")
+
+
 def config_of(workload: str, **options: int | str) -> RunOptions:
     return RunOptions(
         seed=1, workload=workload, options=options, faults=(), time_s=0.8, rate_hz=100.0
@@ -178,18 +182,28 @@ def config_of(workload: str, **options: int | str) -> RunOptions:
     [
         *("register", "set", "set-full", "list", "counter", "monotonic", "causal", "kafka"),
         *("long-fork", "causal-reverse", "session-guarantees", "insert", "queue", "total-queue"),
-        *("multi-register", "broadcast", "sequential", "append", "wr", "mini"),
+        *(
+            "multi-register",
+            "broadcast",
+            "sequential",
+            "append",
+            "wr",
+            "mini",
+            "watch",
+            "versioned-kv",
+        ),
     ],
 )
 def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     tmp_path: Path, workload: str
 ) -> None:
-    config = config_of(workload, **({"reads-percent": 5} if workload == "kafka" else {}))
+    config = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
     history = pair(run_in_memory(config, Manners()))
     checker = checkers_of(config)[0]
     assert "without a final read" not in sentence(judge(checker, history, Budget()))
+    nothing = () if workload in LOGS else None
     ops = tuple(
-        changed(op, outcome=Ok(() if "queue" in workload else (None,) * len(op.outcome.values)))
+        changed(op, outcome=Ok(() if "queue" in workload else (nothing,) * len(op.outcome.values)))
         if op.invoked >= history.last_reads_from and isinstance(op.outcome, Ok)
         else op
         for op in history.ops
@@ -199,6 +213,14 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     assert sentence(verdict).startswith(f"Invalid: {loss_of(verdict)}. ")
     write_verdicts(tmp_path / "verdict.json", {workload: verdict})
     assert read_verdicts(tmp_path / "verdict.json") == {workload: verdict}
+
+
+@pytest.mark.parametrize(("read", "expected"), [(7, Valid), (6, Invalid)])
+def test_a_counter_is_counted_from_its_initial_value(read: int, expected: type) -> None:
+    text = f"0: increment c 1 [1, 2]\n0: increment c 1 [3, 4]\n1: read c -> {read} [5, 6]\n"
+    history = parse_history(f"{text}2: read c -> {read} [5, 6]")
+    begun = with_beginning(History(history.ops, (), Nanos(5)), 5, ("increment", "read"))
+    assert isinstance(judged(begun, "monotonic"), expected)
 
 
 def test_the_verdict_counts_the_written_keys_that_were_not_read_at_the_end() -> None:
