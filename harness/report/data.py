@@ -35,7 +35,7 @@ class ReportData:
         cluster: The nodes' roles and terms over time, from their traces, with times on the
             history's clock.
         notes: The journal's notes, such as phases and nodes that died by themselves.
-        warnings: What the reader of the verdict must know, such as that the rate was missed.
+        warnings: The reasons to read the verdict with care, such as a missed rate.
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Maps an operation's index to a text that says which nodes it was sent to and which
             one answered, where that is known.

@@ -114,7 +114,7 @@ class OwnSystem(Proxied, Damaged):
         self._serving: set[str] = set()
         self._bypasses = Bypasses(self._first_processes)
         self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
-        """For each contact node, the connections that closed clients were still making."""
+        """The connections that closed clients were still making, by their contact node."""
         self._leader: NodeId | None = None
         self._watching: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
