@@ -96,7 +96,7 @@ class _Choice:
 
     Attributes:
         possible: The values to choose from, by key.
-        chosen: For each key, the position of its present value among the possible ones.
+        chosen: The position of each key's present value among the possible ones.
         refuted: Choices for some keys that cannot hold together, each with its proof.
         is_stuck: True if some keys have no values left, although that proves nothing.
     """

@@ -34,7 +34,7 @@ SHAPE = Shape(ops=6, processes=3, unknown=0.15)
 @pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize("name", VOCABULARIES)
 def test_every_path_gives_the_verdict_of_the_definition(name: str, histories: int) -> None:
-    """This holds for a subclass too, here one in which a read resets the object."""
+    """Check the built-in model, and a subclass in which a read resets the object."""
     built_in, rng = VOCABULARIES[name].model(name), random.Random(f"paths {name}")
 
     def step(_: Any, state: Any, call: Call, outcome: Ok | None) -> Any:
