@@ -9,14 +9,16 @@ from typing import ClassVar, Final
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.causal import CausalChecker
+from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.locks import ReentrantMutex
-from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.checker import WORKLOADS, TransactionChecker
 from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.beginning import objects_of, with_beginning
+from hearsay.histories.beginning import objects_of, steps_of, with_beginning
+from hearsay.histories.call import Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.possible_beginnings import Beginnings, possible_beginnings
 
@@ -72,22 +74,39 @@ def _possible(
     checker: Checker, history: History, functions: frozenset[str]
 ) -> dict[str, Beginnings]:
     """Return the initial values to try for each key, given what ``checker`` demands."""
-    condition = checker.condition if isinstance(checker, WeakerChecker) else None
     match checker:
-        case WeakerChecker():
+        case MonotonicChecker():
+            return _lowest(history)
+        case WeakerChecker(condition=condition):
             in_real_time = condition in (Condition.REGULAR, Condition.SAFE)
-        case TransactionChecker():
-            in_real_time = "strict-serializable" in checker.models
+            may_garble = condition is Condition.SAFE
+        case TransactionChecker(models=models, workload=workload):
+            in_real_time = "strict-serializable" in models
+            may_garble = not WORKLOADS[workload].closed
         case _:
             in_real_time = not isinstance(checker, CausalChecker | SessionChecker)
+            may_garble = False
     possible = possible_beginnings(
-        history, functions, in_real_time=in_real_time, may_garble=condition is Condition.SAFE
+        history, functions, in_real_time=in_real_time, may_garble=may_garble
     )
     if isinstance(checker, TotalQueueChecker):  # It ignores order, and more elements never help.
         return {key: Beginnings(each.values[:1]) for key, each in possible.items()}
     if isinstance(getattr(checker, "model", None), ReentrantMutex):  # It may be held many times.
         return {key: replace(each, is_complete=False) for key, each in possible.items()}
     return possible
+
+
+def _lowest(history: History) -> dict[str, Beginnings]:
+    """Return the least number seen of each incremented counter: it cannot have begun higher."""
+    seen: dict[str, list[int]] = {
+        op.call.key: [] for op in history.ops if isinstance(op.call, Increment)
+    }
+    for op in history.ops:
+        for call, answer in steps_of(op) if isinstance(op.outcome, Ok) else ():
+            number = (answer or 0) if isinstance(call, Read) else answer
+            if call.key in seen and type(number) is int:
+                seen[call.key].append(number)
+    return {key: Beginnings((min(numbers, default=None),)) for key, numbers in seen.items()}
 
 
 @dataclass(slots=True)

@@ -63,7 +63,7 @@ def possible_beginnings(
         functions: The names of the workload's calls and steps; see ``with_beginning``.
         in_real_time: True if an operation must see all that ended before it began. Then only the
             earliest answers can show an initial value.
-        may_garble: True if a read may return a value that the object never held.
+        may_garble: True if a read may return a value that neither a write nor the beginning gave.
     """
     if "transfer" in functions or "generate-id" in functions:
         return {}  # A bank's first snapshot sets its total, and used identifiers excuse nothing.
@@ -72,11 +72,12 @@ def possible_beginnings(
         for call, answer in steps_of(op):
             by_key.setdefault(call.key, []).append(_Step(op, call, answer))
     likely = first_seen(history)
+    converges = bool(history.last_reads_from) or any(op.final for op in history.ops)
     found = {}
     for key, steps in by_key.items():
         one = _Object(steps, likely.get(key), in_real_time)
         if "increment" in functions:
-            found[key] = one.counter(converges=bool(history.last_reads_from))
+            found[key] = one.counter(converges=converges)
         elif "put" in functions:
             found[key] = one.versioned()
         elif "send" in functions:
@@ -135,9 +136,10 @@ class _Object:
         overwrites = [*self._of(Write), *(each for each in reads if _swaps(each))]
         likely = None if isinstance(self.likely, tuple) else self.likely
         values = [likely, *(each.answer for each in self._early(reads, overwrites))]
-        if any(
-            each.answer == UNTOLD for each in self.steps
-        ):  # A mismatch may need a value that nobody ever saw.
+        if may_garble:
+            values.append(None)
+        # A mismatch may need a value that nobody ever saw.
+        if any(each.answer == UNTOLD for each in self.steps):
             values += [*(each.call.expected for each in self._of(CompareAndSet)), _ANOTHER]
         return _listed(values)
 
@@ -145,7 +147,7 @@ class _Object:
         """List the prefixes of reads that an appended piece, or nothing, follows."""
         pieces = tuple(str(each.call.element) for each in self._of(Append))
         reads = self._early([*self._of(Read), *self._of(CompareAndSet)], self._of(Write))
-        is_replaced = self._of(Write) or self._of(CompareAndSet)
+        is_replaced = bool(self._of(Write)) or bool(self._of(CompareAndSet))
         answers = (each.answer or "" for each in reads if each.is_ok)
         texts = sorted((answer for answer in answers if isinstance(answer, str)), key=len)
         prefixes = (
@@ -208,7 +210,7 @@ class _Object:
     def counter(self, *, converges: bool) -> Beginnings:
         """List one answered sum, less each choice of the increments that it may include.
 
-        If the counter only ``converges``, no answer but the last can be relied on.
+        If the counter only ``converges``, only its last final read can be relied on.
         """
         told = [(each.op, each.answer or 0) for each in self._of(Read) if each.is_ok]
         sums = [(op, answer) for op, answer in told if type(answer) is int]
@@ -216,7 +218,10 @@ class _Object:
             sums += [(op, answer) for op, _, answer in self._of(Increment) if type(answer) is int]
         if not sums:
             return Beginnings((None,))
-        op, total = sums[-1] if converges else min(sums, key=lambda each: each[0].completed)
+        if converges:
+            op, total = max(sums, key=lambda each: (each[0].final, each[0].index))
+        else:
+            op, total = min(sums, key=lambda each: each[0].completed)
         included = {0: None}
         for each in self.steps:
             if not isinstance(each.call, Increment) or not each.is_possible:

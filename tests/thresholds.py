@@ -26,7 +26,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.linearizability.explanation.minimal._WINDOW_AT_FIRST": (1, _NEVER),
     "checker.linearizability.search.compiled.depth_first._ROWS_AT_FIRST": (4, 2**14),
     "checker.linearizability.search.compiled.encode._CODES_MAX": (0, 2**31),
-    "checker.linearizability.search.compiled.engine.GUESSES_PER_OP": (0, 1_000),
+    "checker.linearizability.search.compiled.engine.GUESSES_PER_OP": (0, 4),
     "checker.linearizability.search.compiled.engine._EVENTS_BETWEEN": (2, 1_024),
     "checker.linearizability.search.compiled.engine._FIRST_WIDTH": (1, 1_024),
     "checker.linearizability.search.compiled.engine._ROWS_AT_FIRST": (16, 2**14),

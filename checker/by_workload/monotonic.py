@@ -46,6 +46,7 @@ class MonotonicChecker:
         for key, seen in by_key.items():
             tally.compare(sum(number != _NIL for _, number in seen))
             found += _shrinking(key, seen)
+            found += _below(key, seen, history.initial.contents.get(key))
             found += _excessive(key, seen, parts[key].ops) if key in parts else ()
         if not found and (cycle := _cycle(together)):
             found.append(_crossed(cycle))
@@ -94,6 +95,16 @@ def _numbers(answers: dict[str, Value]) -> dict[str, _Number]:
         for key, value in answers.items()
         if isinstance(value, int | float) and not isinstance(value, bool)
     }
+
+
+def _below(key: str, seen: list[tuple[Op, _Number]], initial: Value) -> Iterator[Anomaly]:
+    """Yield an anomaly for the first number that is smaller than the key's initial value."""
+    for op, number in seen:
+        if isinstance(initial, int) and initial > (0 if number == _NIL else number):
+            shown = describe_value(None if number == _NIL else number)
+            text = f"{describe_key(key)} began as {initial}, but later went back to {shown}"
+            yield anomaly("non-monotonic", _SOURCE, (op,), text, (describe_op(op),))
+            return
 
 
 def _shrinking(key: str, seen: list[tuple[Op, _Number]]) -> Iterator[Anomaly]:

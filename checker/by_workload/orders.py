@@ -39,7 +39,9 @@ class LongForkChecker:
             if len(seen) < 2:
                 tally.left_out["reads of fewer than two keys"] += 1
                 continue
-            present = {key: value for key, value in seen.items() if value is not None}
+            present = {
+                key: value for key, value in seen.items() if _shows_write(history, key, value)
+            }
             groups.setdefault(frozenset(seen), []).append((present, op))
         for group in groups.values():
             if len(group) > 1:
@@ -56,6 +58,11 @@ class LongForkChecker:
             )
         note = f"{counted(len(groups), 'group')} of keys"
         return with_losses(concluded(found, tally.observed(history), note), history)
+
+
+def _shows_write(history: History, key: str, value: Value) -> bool:
+    """Return whether a key that was read as ``value`` had left its initial state."""
+    return value is not None and not same(value, history.initial.contents.get(key))
 
 
 def _fork(group: list[tuple[Mapping[str, Value], Op]]) -> Anomaly | None:
@@ -113,7 +120,7 @@ class SequentialChecker:
             tally.used += observes(op.call, op.outcome)
             present: str | None = None
             for key, value in pairs:
-                if value is not None:
+                if _shows_write(history, key, value):
                     present = key if present is None else present
                 elif present is not None:
                     text = (
@@ -213,7 +220,9 @@ def _reads(history: History, tally: Tally) -> Iterator[tuple[Op, list[_Name], Ke
     for op, pairs in snapshots(history, tally):
         keys = tuple(key for key, _ in pairs)
         if isinstance(op.call, Txn):
-            names = [(key, identity(value)) for key, value in pairs if value is not None]
+            names = [
+                (key, identity(value)) for key, value in pairs if _shows_write(history, key, value)
+            ]
             yield op, names, KeysRead(keys, all_values=False)
             continue
         ((key, value),) = pairs

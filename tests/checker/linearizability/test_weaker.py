@@ -24,7 +24,7 @@ from hearsay.histories.notation import parse_history, print_history
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.values import identity
 from tests.checker import verdicts
-from tests.checker.oracle import is_linearizable
+from tests.checker.oracle import is_linearizable, precedes
 from tests.checker.random_histories import (
     Shape,
     correct_history,
@@ -116,15 +116,15 @@ def may_have_seen(ops: Sequence[Op], read: Op) -> bool:
         and MODEL.installs(op.call, op.outcome if isinstance(op.outcome, Ok) else None) is not None
     ]
     certain = [op for op in writes if isinstance(op.outcome, Ok)]
-    if value == MODEL.initial and not any(w.completed < read.invoked for w in certain):
+    if value == MODEL.initial and not any(precedes(w, read) for w in certain):
         return True
     for write in writes:
         installed = MODEL.installs(
             write.call, write.outcome if isinstance(write.outcome, Ok) else None
         )
-        if write is read or installed != value or write.invoked > read.completed:
+        if write is read or installed != value or precedes(read, write):
             continue
-        if not any(write.completed < w.invoked and w.completed < read.invoked for w in certain):
+        if not any(precedes(write, w) and precedes(w, read) for w in certain):
             return True
     return False
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from copy import copy
+from dataclasses import replace
 from itertools import combinations, product
 from typing import Any
 
@@ -23,6 +24,7 @@ from hearsay.histories.beginning import objects_of, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history, print_history
+from hearsay.histories.op import FOREVER
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
@@ -78,6 +80,25 @@ def test_a_session_sees_the_initial_elements_first() -> None:
     for seen, expected in (("[5, 1]", Valid), ("[1, 5]", Invalid), ("[1]", Invalid)):
         history = serial("0: append x 1", f"1: read x -> {seen}")
         assert isinstance(verdict_of(history, **asked), expected)
+
+
+@pytest.mark.parametrize(
+    ("workload", "right", "wrong"),
+    [("long-fork", "1 | 1", "5 | 1"), ("sequential", "1 | 1", "1 | 5")],
+)
+def test_an_initial_value_is_no_write(workload: str, right: str, wrong: str) -> None:
+    first = "1 | 5" if workload == "long-fork" else "5 | 1"
+    for last, expected in ((right, Valid), (wrong, Invalid)):
+        reads = (f"1: txn {{ read x; read y }} -> {seen}" for seen in (first, last))
+        history = serial("0: write y 1", "0: write x 1", *reads)
+        history = replace(history, last_reads_from=FOREVER)
+        assert isinstance(verdict_of(history, workload=workload, initial="5"), expected)
+
+
+def test_a_monotonic_counter_is_never_below_its_initial_value() -> None:
+    history = serial("0: increment x 1", "0: increment x 1", "1: read x -> 5", "1: read x -> 7")
+    for initial, expected in (("5", Valid), ("unknown", Valid), ("6", Invalid)):
+        assert isinstance(verdict_of(history, workload="monotonic", initial=initial), expected)
 
 
 def test_results_name_only_operations_of_the_history() -> None:
@@ -154,6 +175,9 @@ def test_an_unknown_beginning_is_judged_like_trying_them_all(name: str, historie
         ("set", ("add x 1", "add x 2"), "read x -> [7, 1, 2]", "read x -> [7, 1]"),
         ("counter", ("increment x 1", "read x -> 8"), "read x -> 8", "read x -> 7"),
         ("total-queue", ("enqueue x 1", "dequeue x -> 7"), "dequeue x -> 1", "dequeue x -> 8"),
+        ("monotonic", ("increment x 1", "read x -> 8"), "read x -> 8", "read x -> 7"),
+        ("wr", ("txn { read x; write x 1 } -> 7",), "txn { read x } -> 1", "txn { read x } -> 7"),
+        ("append", ("txn { append x 1 }",), "txn { read x } -> [7, 1]", "txn { read x } -> [1, 7]"),
         ("causal", ("read x -> 7", "write x 1"), "read x -> 1", "read x -> 7"),
     ],
 )
@@ -163,6 +187,11 @@ def test_an_unknown_beginning_excuses_no_loss(
     for last, expected in ((right, Valid), (wrong, Invalid)):
         history = serial(*(f"0: {op}" for op in (*first, last)))
         assert isinstance(verdict_of(history, workload=workload, initial="unknown"), expected)
+
+
+def test_a_value_from_outside_a_partial_history_need_not_be_the_initial_one() -> None:
+    history = serial("0: txn { write x 2 }", "0: txn { read x } -> 3", "0: txn { read x } -> 2")
+    assert isinstance(verdict_of(history, workload="rw-register", initial="unknown"), Valid)
 
 
 def test_a_queue_that_a_strange_beginning_would_explain_is_undecided() -> None:
