@@ -68,7 +68,7 @@ _OF_SESSIONS: Final = implied_by("causal")
 """Causal consistency and the models it implies, such as the session guarantees.
 
 A history can violate them without having a forbidden cycle. Lists have separate checks for that.
-Registers have none, so a history of registers needs a search for an order before it can pass.
+Those for registers are incomplete, so a history of registers needs a search before it can pass.
 """
 
 SAME_AS: Final[Mapping[str, str]] = {
@@ -95,7 +95,6 @@ _ANY_ORDER: Final = frozenset(
 
 If the check for dependency cycles finds no violation of such a model, the model holds.
 """
-
 
 ANOMALIES: Final[Mapping[str, str]] = {
     **{model: demand.anomaly for model, demand in DEMANDS.items()},
@@ -152,7 +151,8 @@ class Orders:
         """
         if self._is_beyond_checks(model):
             return Solution.OPEN
-        if self.known.get(model, Solution.TOO_LARGE) is not Solution.TOO_LARGE:
+        # A search that needs too much memory may still be settled by implication.
+        if model in self.known and self.known[model] is not Solution.TOO_LARGE:
             return self.known[model]
         same = SAME_AS.get(model, model)
         if same in DEMANDS:
@@ -249,6 +249,6 @@ class Orders:
             return False
         if self._lists and model in _OF_SESSIONS | {"monotonic-atomic-view", "prefix"}:
             return True  # For these, appends that nobody saw can follow the order that is known.
-        # No class of cycles covers all that these two forbid.
+        # No class of cycles covers all that these models forbid.
         is_missed = model in _OF_SESSIONS | {"monotonic-atomic-view", "update-atomic"}
         return not is_missed and self._are_writes_ordered
