@@ -60,7 +60,7 @@ IMPLIES: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "monotonic-snapshot-read": ("monotonic-atomic-view",),
         "monotonic-atomic-view": ("read-committed",),
         "cursor-stability": ("read-committed",),
-        "monotonic-view": ("read-committed",),
+        "monotonic-view": ("monotonic-atomic-view",),
         "strong-read-committed": ("strong-session-read-committed", "strong-read-uncommitted"),
         "strong-session-read-committed": ("read-committed", "strong-session-read-uncommitted"),
         "strong-read-uncommitted": ("strong-session-read-uncommitted",),

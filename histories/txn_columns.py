@@ -69,7 +69,7 @@ class TxnColumns:
         version_key: The index of each version's key.
         keys: The names of the keys, in the order of first use.
         values: The value or element of each version.
-        initial: What each key held before all transactions; None if it was empty.
+        initial: The value of each key before all transactions; None if it was empty.
         reset: Shape (K,), the version that sets a register back to its initial value, or
             ``NO_VERSION`` if no transaction wrote that value.
     """

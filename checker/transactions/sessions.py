@@ -126,7 +126,7 @@ def _of_list(
 def _of_register(
     inferred: Inferred, words: Words, row: int, key: int, passed: _Passed
 ) -> Iterator[tuple[str, int, str]]:
-    """Like ``_of_list``, for a register; ``passed`` is updated."""
+    """Yield the same as ``_of_list`` for a register, and update ``passed``."""
     seen = [words.last_seen(m) for m in words.reads(row, key)]
     what = f"which read an older value of {words.key(key)} than T1"
     for version in seen:

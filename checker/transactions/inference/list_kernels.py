@@ -286,13 +286,8 @@ def link_lists(
         for at in range(seen_offset[m + 1] - 1, seen_offset[m] - 1, -1):
             version = seen[at]
             w = writer[version]
-            t = -1
-            if w >= 0 and committed[txn_of[w]]:
-                t = txn_of[w]
-            if next_txn == t:
-                after[version] = next_other
-            else:
-                after[version] = next_version
+            t = txn_of[w] if w >= 0 and committed[txn_of[w]] else -1
+            after[version] = next_other if next_txn == t else next_version
             if t < 0:
                 continue
             if last_txn[k] < 0:

@@ -116,7 +116,7 @@ class CaseSearch:
         return Solution.NO_ORDER
 
     def _refuted(self, fixed: tuple[Pair, ...]) -> _Refutation | None:
-        """Prove that no order with the pairs ``fixed`` will do, or return None if one does."""
+        """Return a proof that no order with the pairs ``fixed`` will do, or None if one does."""
         if not self._tries_left or self._budget.deadline():
             raise TimeoutError
         self._tries_left -= 1

@@ -192,7 +192,7 @@ def _last_append(op: Op, key: str) -> Scalar:
 Seen = tuple[str, int]
 """A key, and the number of the version that a read saw; 0 is nil."""
 Rule = Callable[[History, Op, "_Past", Sequence[Seen]], frozenset[int] | None]
-"""Says which transactions one knows of, given the version that each read saw; None if forbidden."""
+"""A function from the versions that a transaction read to those it knows of; None if forbidden."""
 
 
 def obeys(history: History, rule: Rule, *, sees_itself: bool) -> bool | None:
@@ -215,7 +215,7 @@ def obeys(history: History, rule: Rule, *, sees_itself: bool) -> bool | None:
 def cursor_stability(
     _: History, op: Op, past: _Past, reads: Sequence[Seen]
 ) -> frozenset[int] | None:
-    """Nobody writes a key between a transaction's read of it and its write (Adya 1999)."""
+    """Check that nobody wrote a key between the read and the write of ``op`` (Adya 1999)."""
     own = [read for read in reads if read[0] in _written(op)]
     return None if _missed(past, own) else frozenset()
 
@@ -223,13 +223,13 @@ def cursor_stability(
 def monotonic_atomic_view(
     _: History, __: Op, past: _Past, reads: Sequence[Seen]
 ) -> frozenset[int] | None:
-    """No read misses a transaction that an earlier read saw (Bailis et al. 2013)."""
+    """Check that no read misses a transaction that an earlier read saw (Bailis et al. 2013)."""
     vanished = (_sources(past, reads[:at]) & _missed(past, [read]) for at, read in enumerate(reads))
     return None if any(vanished) else frozenset()
 
 
 def update_atomic(_: History, op: Op, past: _Past, reads: Sequence[Seen]) -> frozenset[int] | None:
-    """A transaction sees those that it read from or overwrote (Cerone et al. 2015)."""
+    """Check that ``op`` sees those that it read from or overwrote (Cerone et al. 2015)."""
     known = _sources(past, reads) | _overwritten(op, past)
     return None if known & _missed(past, reads) else known
 
@@ -237,12 +237,12 @@ def update_atomic(_: History, op: Op, past: _Past, reads: Sequence[Seen]) -> fro
 def consistent_view(
     _: History, op: Op, past: _Past, reads: Sequence[Seen]
 ) -> frozenset[int] | None:
-    """A transaction sees all that it depends on, however indirectly (Adya 1999)."""
+    """Check that ``op`` sees all that it depends on, however indirectly (Adya 1999)."""
     return _with_their_past(_sources(past, reads) | _overwritten(op, past), past, reads)
 
 
 def prefix(_: History, __: Op, past: _Past, reads: Sequence[Seen]) -> frozenset[int] | None:
-    """A transaction sees some prefix of the order of commits (Cerone et al. 2015)."""
+    """Check that ``op`` sees some prefix of the order of commits (Cerone et al. 2015)."""
     order = list(past.known)
     size = max((order.index(source) + 1 for source in _sources(past, reads)), default=0)
     return None if _missed(past, reads).intersection(order[:size]) else frozenset()
@@ -251,7 +251,7 @@ def prefix(_: History, __: Op, past: _Past, reads: Sequence[Seen]) -> frozenset[
 def update_serializable(
     history: History, op: Op, past: _Past, reads: Sequence[Seen]
 ) -> frozenset[int] | None:
-    """Writers run serially, and a reader sees all that must precede what it saw (Adya 1999)."""
+    """Check that writers run serially, and no reader misses its own past (Adya 1999)."""
     if _written(op) and _missed(past, reads):
         return None
     earlier = (history.op(index) for index in past.known)

@@ -53,6 +53,11 @@ def judged(
         (UNREAD, "consistent-view", "cursor-stability"),
         (UNREAD, "update-atomic", "prefix"),
         (UNREAD, "parallel-snapshot-isolation", "causal-cerone"),
+        (
+            "append x 1; append y 1 } / read x; read y } -> [1] | nil",
+            "monotonic-view",
+            "cursor-stability",
+        ),
         (SKEW, "view-serializable", "snapshot-isolation"),
         (OWN_MISSED, "repeatable-read", "consistent-view"),
         (OWN_MISSED, "view-serializable", "read-committed"),

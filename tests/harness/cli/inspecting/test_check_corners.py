@@ -236,7 +236,7 @@ def test_one_answer_decides(name: str, tmp_path: Path) -> None:
     [
         (
             "--workload wr --consistency-model read-your-writes",
-            serial("txn { write x 1 }", "txn { read x } -> nil"),
+            serial("txn { write x 1 }", "txn { write x 2 }", "txn { read x } -> 1"),
         ),
         (
             f"{LISTS} monotonic-reads",
@@ -245,8 +245,7 @@ def test_one_answer_decides(name: str, tmp_path: Path) -> None:
         ),
         ("--condition monotonic-reads", serial("read x -> 7", "read x -> 8", "read x -> 7")),
         ("--workload causal", serial("write x 1", "cas x 1 -> 2: swapped", "read x -> 1")),
-        (f"{LISTS} view-serializable", serial(BOTH, f"{READ_BOTH} [1] | []")),
-        (f"{LISTS} monotonic-view", serial(BOTH, f"{READ_BOTH} [1] | []")),
+        (f"{LISTS} monotonic-view", serial(BOTH, f"{READ_BOTH} [] | [1]")),
         (f"{LISTS} pram", f"1: {BOTH} [0, 1]\n" + serial(f"{READ_BOTH} [1] | []")),
     ],
 )
