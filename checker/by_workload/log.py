@@ -191,6 +191,8 @@ class _Log:
         missing: list[Op] = []
         last: tuple[int, Op] | None = None
         own_last: dict[int, tuple[int, Op]] = {}
+        own_missing: dict[int, list[Op]] = {}
+        lost: dict[int, Anomaly] = {}
         ended = 0
         for op, batch in self.appends:  # In the order in which they were sent.
             while ended < len(acknowledged) and acknowledged[ended][0].completed < op.invoked:
@@ -203,6 +205,8 @@ class _Log:
                 ended += 1
             seen = [self.places[name] for name in batch if name in self.places]
             if not seen:
+                if batch.count(EMPTY) < len(batch) and isinstance(op.outcome, Ok):
+                    own_missing.setdefault(op.process, []).append(op)
                 continue
             # A process's own last batch came before, even if it ended just as this one began.
             due = (each for each in (last, own_last.get(op.session)) if each is not None)
@@ -216,11 +220,12 @@ class _Log:
             if max(seen) < end:
                 # The log was read without a gap up to this batch, so earlier batches that are
                 # missing from it are lost.
-                found += [self._lost(one, op) for one in missing]
+                for one in (*missing, *own_missing.pop(op.session, ())):
+                    lost.setdefault(one.index, self._lost(one, op))
                 missing = []
         rest = acknowledged[ended:]
         unseen = [op for op, batch in rest if not any(name in self.places for name in batch)]
-        return found, len(missing) + len(unseen)
+        return [*found, *lost.values()], sum(op.index not in lost for op in (*missing, *unseen))
 
     def lost_empty(self) -> Iterator[Anomaly]:
         """Report a loss if reads show too few empty (nil) entries.

@@ -15,7 +15,7 @@ from hearsay.checker.verdict import Anomaly, Cause, Inconclusive, Verdict, concl
 from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, precedes
 from hearsay.histories.quantities import counted
 from hearsay.histories.values import identity, same
 
@@ -153,10 +153,8 @@ class CausalReverseChecker:
         for op, seen, asked in _reads(history, tally):
             there = [write for name in seen if (write := writes.of.get(name)) is not None]
             tally.used += bool(there)
-            latest = max(there, key=lambda write: write.invoked, default=None)
-            missed = None if latest is None else writes.missed(latest, set(seen), asked)
-            if latest is not None and missed is not None:
-                found.append(_reversed(op, missed, latest))
+            if pair := writes.missed(there, set(seen), asked):
+                found.append(_reversed(op, *pair))
         note = counted(len(writes.of), "write")
         return with_losses(concluded(found, tally.observed(history), note), history)
 
@@ -177,21 +175,25 @@ class _Writes:
                 if isinstance(op.outcome, Ok):
                     self._acknowledged.setdefault(name[0], []).append((name, op))
 
-    def missed(self, latest: Op, seen: set[_Name], asked: KeysRead) -> Op | None:
-        """Return a write that one read should have seen but missed, if there is any.
+    def missed(self, there: list[Op], seen: set[_Name], asked: KeysRead) -> tuple[Op, Op] | None:
+        """Return a write that one read missed and a later one that it saw, if there are any.
 
-        A read that saw the write ``latest`` must also see every write that ended before ``latest``
-        began. The read requested the keys in ``asked``, and returned the (key, value) pairs in
+        A read that saw the writes ``there`` must also see every write that precedes one of
+        them. The read requested the keys in ``asked``, and returned the (key, value) pairs in
         ``seen``. If the read shows only one value per key, a write of x counts as missed only if
         the read found no value for x at all.
         """
+        if not there:
+            return None
         keys_seen = {key for key, _ in seen}
+        there = sorted(there, key=lambda write: write.index)
+        latest_of = {write.session: write for write in there}
         for key in asked.keys:
             for name, write in self._acknowledged.get(key, ()):
-                if write.completed >= latest.invoked:
-                    continue
                 if name not in seen and (asked.all_values or key not in keys_seen):
-                    return write
+                    for later in (there[-1], latest_of.get(write.process, there[-1])):
+                        if precedes(write, later):
+                            return write, later
         return None
 
 

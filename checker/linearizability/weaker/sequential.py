@@ -111,8 +111,8 @@ class _Search(Generic[State]):
         self.farthest: _At[State] | None = None
         programs: dict[int, list[Op]] = {}
         keys: dict[str, int] = {}
+        # For each op that its process left behind: that process's program, and its length then.
         self._awaited: dict[int, tuple[int, int]] = {}
-        """For each op that its process left behind: that process's program, and its length then."""
         for op in ops:
             keys.setdefault(op.call.key, len(keys))
             if isinstance(op.outcome, Failed):

@@ -46,6 +46,16 @@ def verdict(made: list[Call], options: str, tmp_path: Path) -> int:
         ("--model register --condition safe", "0 write 1; 0 write 2; X read 1"),
         ("--workload counter", "0 add 1; 0 add 2; X read 1"),
         ("--workload counter", "0 add 1; 0 read 3; X add 2"),
+        ("--workload set", "0 add 1; 0 add 2; X read #{1}"),
+        ("--workload set", "0 add 1; 0 read #{1 2}; X add 2"),
+        ("--workload set-full", "0 add 1; 0 add 2; X read #{1}"),
+        ("--workload broadcast", "0 broadcast 1; 0 broadcast 2; X read [1]"),
+        ("--workload causal-reverse", "0 write 1; X write 2; 2 read #{2}"),
+        ("--workload monotonic", "0 inc nil; 0 inc nil; 0 read 2; X read 1"),
+        ("--workload session-guarantees", "0 append 1; 0 read [1 2]; X append 2"),
+        ("--workload total-queue", "0 dequeue 1; X enqueue 1"),
+        ("--workload long-fork", "0 txn [[:r 0 1] [:r 1 nil]]; X txn [[:w 0 1]]"),
+        ("--workload kafka", "0 poll [[:poll {1 [[0 7]]}]]; X send [[:send 1 [0 7]]]"),
     ],
 )
 def test_calls_that_touch_are_ordered_only_if_one_client_made_them(
