@@ -96,12 +96,13 @@ def _after_last_send(history: History, logs: Iterable[_Log]) -> Callable[[Op], b
     """
     sends = [act.op for log in logs for act in log.acts if act.sends]
     begun = max((op.index for op in sends), default=-1)
-    answered = (op for op in sends if isinstance(op.outcome, Ok))
-    last = max(answered, key=lambda op: op.completed, default=None)
+    answered = [op for op in sends if isinstance(op.outcome, Ok)]
+    ended = max((op.completed for op in answered), default=None)
+    lasts = [op for op in answered if op.completed == ended]
     return lambda poll: (
         poll.index > begun
         and poll.invoked >= history.last_reads_from
-        and (last is None or precedes(last, poll))
+        and all(precedes(last, poll) for last in lasts)
     )
 
 
