@@ -31,7 +31,7 @@ def guess_unit(times: Sequence[float]) -> str | None:
             (latest - earliest) * 1000 < earliest
         ):
             return unit
-    return "s" if any(type(time) is not int and time % 1 for time in times) else None
+    return "s" if any(time % 1 for time in times) else None
 
 
 def in_nanoseconds(times: Sequence[float], unit: str) -> list[int]:

@@ -95,9 +95,7 @@ def read_history(
     sources = sources_of(path)
     source = sources[0]
     beginning = source.beginning(_LOOKED_AT)
-    chosen = format or _format_of(source, beginning)
-    if len(sources) > 1 and chosen != "etcd-report":
-        raise source.broken("is not the operations.json of a report of etcd's robustness tests")
+    chosen = "etcd-report" if len(sources) > 1 else format or _format_of(source, beginning)
     if time_unit is not None and chosen not in _WITH_ANY_UNIT:
         raise source.broken(f"--time-unit does not apply to the format {chosen}: leave it out")
     match chosen:
@@ -153,7 +151,8 @@ _BEGINNINGS: Final = tuple(
         (
             "etcd-report",
             r'\[?\s*\{(?=[^{}]*"Input"\s*:)'
-            r'(?=.*"Type"\s*:\s*"(?:range|txn)")(?=.*"(?:Range|Txn)"\s*:\s*\{)',
+            r'(?=.*"Type"\s*:\s*"(?:range|txn|lease\w+|compact|defragment)")'
+            r'(?=.*"(?:Range|Txn)"\s*:)',
         ),
         (
             "dbcop-json",

@@ -149,7 +149,8 @@ def _converted(
 ) -> tuple[list[int], str | None, tuple[str, ...]]:
     """Return the entries' times in nanoseconds, their unit if known, and a note on a guess."""
     notes: tuple[str, ...] = ()
-    if dated := next(filter(_is_dated, entries), None):
+    texts = (entry for entry in entries if type(entry.time) is str)
+    if dated := next(filter(_is_dated, texts), None):
         if unit is not None:
             raise Unreadable("is a date, which has no unit: leave out --time-unit", dated, "time")
         for entry in entries:

@@ -22,6 +22,7 @@ FOR_FILES = {
     "--workload": "bank",
     "--option": "funds=given",
     "--rename": "read=write",
+    "--time-unit": "ms",
     "--consistency-model": "serializable",
     "--sequential-keys": None,
     "--linearizable-keys": None,

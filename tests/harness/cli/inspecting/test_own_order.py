@@ -65,6 +65,18 @@ def test_calls_that_touch_are_ordered_only_if_one_client_made_them(
     assert verdict(calls(text.replace("X", "1")), options, tmp_path) != INVALID
 
 
+@pytest.mark.parametrize("seen", ["[2, 1]", "[2]"])
+def test_a_log_keeps_the_order_of_a_clients_batches_that_touch(seen: str, tmp_path: Path) -> None:
+    for second, is_invalid in ((0, True), (1, False)):
+        path = tmp_path / "history"
+        path.write_text(
+            f"0: txn {{ append l 1 }} [1, 2]\n{second}: txn {{ append l 2 }} [2, 3]\n"
+            f"2: read l -> {seen} [2, 4]"
+        )
+        done = hearsay_here("check", path, "--workload", "log")
+        assert done.returncode == (INVALID if is_invalid else VALID), done
+
+
 @pytest.mark.parametrize(
     ("options", "text"),
     [
@@ -78,6 +90,10 @@ def test_calls_that_touch_are_ordered_only_if_one_client_made_them(
         ("--workload session-guarantees", "0 append 1; 0 append 2; 0 append? 3; X read [1]"),
         (
             f"--workload append {SESSION}",
+            "0 txn [[:append 1 1]]; 0 txn? [[:append 2 1]]; X txn [[:r 1 []]]; 2 txn [[:r 1 [1]]]",
+        ),
+        (
+            "--workload append --consistency-model read-your-writes",
             "0 txn [[:append 1 1]]; 0 txn? [[:append 2 1]]; X txn [[:r 1 []]]; 2 txn [[:r 1 [1]]]",
         ),
         # The call that timed out follows them too.
