@@ -138,16 +138,18 @@ def old_spelling(events: list[tuple[str, int]], done: bool) -> Json:
 def test_dbcop_shows_a_lost_update_only_if_both_committed(
     spelled: Callable[[list[tuple[str, int]], bool], Json], is_wrapped: bool, check: Check
 ) -> None:
-    for done, verdict in ((True, INVALID), (False, VALID)):
+    def text(*, done: bool) -> str:
         sessions = [
             [],
             [spelled([("Read", 0), ("Write", 1)], True)],
             [spelled([("Read", 0), ("Write", 2)], done)],
         ]
-        text = json.dumps({"params": {}, "info": "", "data": sessions} if is_wrapped else sessions)
-        options = "--workload wr --consistency-model snapshot-isolation"
-        assert check(text, options).returncode == verdict
-    refused = check(text.replace('"variable"', '"colour": 1, "variable"'), options)
+        return json.dumps({"params": {}, "info": "", "data": sessions} if is_wrapped else sessions)
+
+    options = "--workload wr --consistency-model snapshot-isolation"
+    assert check(text(done=True), options).returncode == INVALID
+    assert check(text(done=False), options).returncode == VALID
+    refused = check(text(done=True).replace('"variable"', '"colour": 1, "variable"'), options)
     assert refused.returncode == REFUSED
     assert "session 2, transaction 1" in refused.stderr
 

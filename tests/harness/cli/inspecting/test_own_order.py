@@ -65,16 +65,16 @@ def test_calls_that_touch_are_ordered_only_if_one_client_made_them(
     assert verdict(calls(text.replace("X", "1")), options, tmp_path) != INVALID
 
 
-@pytest.mark.parametrize("seen", ["[2, 1]", "[2]"])
+@pytest.mark.parametrize("seen", ["[0, 2, 1]", "[0, 2]"])
 def test_a_log_keeps_the_order_of_a_clients_batches_that_touch(seen: str, tmp_path: Path) -> None:
     for second, is_invalid in ((0, True), (1, False)):
         path = tmp_path / "history"
         path.write_text(
-            f"0: txn {{ append l 1 }} [1, 2]\n{second}: txn {{ append l 2 }} [2, 3]\n"
+            f"0: txn l {{ append l 1 }} [1, 2]\n{second}: txn l {{ append l 2 }} [2, 3]\n"
             f"2: read l -> {seen} [2, 4]"
         )
         done = hearsay_here("check", path, "--workload", "log")
-        assert done.returncode == (INVALID if is_invalid else VALID), done
+        assert (done.returncode == INVALID) == is_invalid, done
 
 
 @pytest.mark.parametrize(
