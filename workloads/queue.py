@@ -29,7 +29,7 @@ from hearsay.workloads.generators.base import (
     Invoke,
     Step,
 )
-from hearsay.workloads.generators.final_reads import sampled
+from hearsay.workloads.generators.final_reads import sample_order
 from hearsay.workloads.keyed import Key, KeyedWorkload, KeyOptions, keys_of
 from hearsay.workloads.options import option
 
@@ -71,7 +71,7 @@ def queue_call(options: QueueOptions, key: Key, process: ProcessId, number: int)
 
 def drain_all(calls: Iterable[Call]) -> Generator:
     """Return the generator of the final phase, which empties all queues."""
-    return Drain(sampled(keys_of(calls)))
+    return Drain(sample_order(keys_of(calls)))
 
 
 WORKLOAD: Final = KeyedWorkload(

@@ -43,13 +43,13 @@ def read_all(reads: Iterable[Call], *, may_lag: bool = False) -> Generator:
     Args:
         may_lag: True if even nodes that agree may all be behind. All reads are then made twice.
     """
-    return _Round(sampled(reads), is_repeated=may_lag)
+    return _Round(sample_order(reads), is_repeated=may_lag)
 
 
-def sampled(latest_first: Iterable[Item]) -> tuple[Item, ...]:
-    """Shuffle all but the ``LATEST`` items, so that reads that run out of time cover the whole run.
+def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
+    """Return the items with all but the ``LATEST`` first ones shuffled.
 
-    The number of items is the seed.
+    Reads that run out of time then cover the whole run. The number of items is the seed.
     """
     items = list(latest_first)
     draws = Draws(len(items))

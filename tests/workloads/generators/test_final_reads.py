@@ -7,7 +7,7 @@ from collections.abc import Callable
 from hearsay.histories.call import Call, Failed, Ok, Outcome, Poll, Read, Txn
 from hearsay.histories.op import SECOND, Nanos, ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Pending
-from hearsay.workloads.generators.final_reads import LATEST, ROUNDS_MAX, read_all, sampled
+from hearsay.workloads.generators.final_reads import LATEST, ROUNDS_MAX, read_all, sample_order
 
 NODES, WORKERS = 3, 7
 READS = tuple(Read(f"k{number}") for number in range(50))
@@ -39,7 +39,7 @@ def test_every_key_is_read_at_every_node_and_old_keys_only_once() -> None:
 
 
 def test_reads_that_are_cut_off_early_cover_the_whole_run() -> None:
-    order = sampled(range(1000))
+    order = sample_order(range(1000))
     assert sorted(order) == list(range(1000))
     assert {key // 100 for key in order[:100]} == set(range(10))
 
