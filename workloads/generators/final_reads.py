@@ -141,7 +141,7 @@ class _Round:
         return self._with(worker, reader.after(completion)) if reader.is_waiting else self
 
     def _shares(self, context: Context) -> tuple[_Reader, ...]:
-        """Divide the reads among the workers at each node."""
+        """Split the reads among the workers at each node."""
         common = LATEST if self.number == 1 else 0
         readers = []
         for worker in range(context.concurrency):
