@@ -35,8 +35,8 @@ def test_registers_are_judged_as_brute_force_judges_them(depth: int) -> None:
 
 @pytest.mark.parametrize("lists", [True, False])
 def test_every_level_asked_for_alone_is_judged_rightly(lists: bool, depth: int) -> None:
-    counts = at_every_level(range(6 * depth), lists=lists)
-    assert counts["repeatable-read: Invalid"]
+    counts = at_every_level(range(8 * depth), lists=lists)
+    assert counts["strict-serializable: Invalid"]
     assert counts["consistent-view: Valid"]
 
 
