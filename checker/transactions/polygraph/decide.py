@@ -100,7 +100,7 @@ ANOMALIES: Final[Mapping[str, str]] = {
     **{model: demand.anomaly for model, demand in DEMANDS.items()},
     **FORBIDS,
 }
-"""For each model that has a search of its own, the anomaly to report if it finds no order."""
+"""The anomaly to report if a search finds no order, for each model that has a search."""
 
 
 class Orders:
