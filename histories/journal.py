@@ -94,11 +94,13 @@ class Journal:
             none.
         torn: Describes the unfinished last line, which was left out; ``None`` if there is none.
         file: The path that it was read from, for messages.
+        unused: The name of each field that no event has, once for each time that it occurs.
     """
 
     events: tuple[Event, ...]
     torn: str | None
     file: str
+    unused: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +126,7 @@ def read_journal(path: Path) -> Journal:
     decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
     file = str(path)
     events: list[Event] = []
+    unused: list[str] = []
     torn: str | None = None
     for number, line in _lines(path):
         if not line.endswith(b"\n"):
@@ -132,6 +135,7 @@ def read_journal(path: Path) -> Journal:
         if number == 1:
             _require_schema(line, file)
         events.append(_decoded(decoder, line, file, number))
+        unused += unused_fields(line, events[-1])
         if (number == 1) != isinstance(events[-1], Opened):
             raise MalformedHistory(
                 "the event 'opened' must be on the first line, and only there",
@@ -139,7 +143,27 @@ def read_journal(path: Path) -> Journal:
                 line=number,
                 field="event",
             )
-    return Journal(tuple(events), torn, file)
+    return Journal(tuple(events), torn, file, tuple(unused))
+
+
+def unused_fields(line: bytes, event: Event) -> Iterable[str]:
+    """Return the names of the fields in ``line`` that were lost when it became ``event``."""
+    kept = encode_event(event)
+    if line.startswith(kept):
+        return ()
+    return _lost(msgspec.json.decode(line), msgspec.json.decode(kept))
+
+
+def _lost(written: object, kept: object) -> Iterator[str]:
+    if isinstance(written, dict) and isinstance(kept, dict):
+        for name, value in written.items():
+            if name in kept:
+                yield from _lost(value, kept[name])
+            elif value not in (None, "", []):  # The encoder omits some fields that are empty.
+                yield name
+    elif isinstance(written, list) and isinstance(kept, list):
+        for pair in zip(written, kept, strict=True):
+            yield from _lost(*pair)
 
 
 def read_trace(path: Path) -> Trace:

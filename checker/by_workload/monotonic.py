@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -136,8 +136,19 @@ def _excessive(key: str, seen: list[tuple[Op, _Number]], ops: Iterable[Op]) -> I
     steps = [(op, op.call.by) for op in ops if isinstance(op.call, Increment)]
     begun = [op.invoked for op, _ in steps]
     sums = [0, *accumulate(0 if isinstance(op.outcome, Failed) else by for op, by in steps)]
+    places: dict[int, list[int]] = {}
+    own_sums: dict[int, list[int]] = {}
+    for at, (op, _) in enumerate(steps):
+        places.setdefault(op.session, []).append(at)
+        own = own_sums.setdefault(op.session, [0])
+        own.append(own[-1] + sums[at + 1] - sums[at])
     for op, value in seen if steps else ():
-        if value > (most := sums[bisect_right(begun, op.completed)]):
+        end = bisect_right(begun, op.completed)
+        # A client's next increments may begin at the very time at which this call ends.
+        mine, own = places.get(op.process, []), own_sums.get(op.process, [0])
+        so_far = bisect_right(mine, op.index, key=lambda at: steps[at][0].index)
+        most = sums[end] - own[bisect_left(mine, end)] + own[so_far]
+        if value > most:
             text = (
                 f"{describe_key(key)} was {describe_value(value)}, but the increments that had "
                 f"begun and did not fail add up to only {most}"

@@ -68,6 +68,8 @@ class LogFile:
                     "value": parts["value"] if _is_nemesis(parts) else said[0] if said else None,
                     "error": _error(parts, said),
                 }
+                if said[1:] and entry["error"] != said[1]:
+                    entry["after the value"] = said[1:]
                 clock = self.logged and _CLOCK.search(parts["head"])
                 if clock and (now := parse_date(clock[0])) is not None:
                     # Threads read the clock before their turn to write, so the order of lines

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.call import Indeterminate
@@ -58,7 +58,7 @@ def assemble(
     """
     are_invoked = not entries or any(entry.type == "invoke" for entry in entries)
     times = times_of(entries, in_order=in_order and are_invoked, unit=time_unit)
-    left_out = _unknown_fields(entries)
+    left_out = unknown_fields(name for entry in entries for name in entry.unused)
     notes = times.notes
     if are_invoked:
         spans = _calls(entries, times.of, left_out)
@@ -74,9 +74,9 @@ def assemble(
     return Assembled(history, tuple(left_out.items()), notes, times.measured, times.unit)
 
 
-def _unknown_fields(entries: Sequence[HistoryEntry]) -> Counter[str]:
+def unknown_fields(unused: Iterable[str]) -> Counter[str]:
     """Count the fields that no reader understood, by name; the rarest are counted together."""
-    names = Counter(name for entry in entries for name in entry.unused)
+    names = Counter(unused)
     counts = Counter({unknown_field(name).reason: n for name, n in names.most_common(_NAMED_MAX)})
     return counts + Counter({"values of other unknown fields": names.total() - counts.total()})
 

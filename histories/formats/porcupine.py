@@ -73,6 +73,10 @@ _SUCCESS: Final = (
     "ok",
 )
 _USUAL: Final = frozenset({"clientid", "input", "output", "call", "return", "metadata"})
+_ON_A_PAGE: Final = frozenset(
+    {"partitions", "annotations", "history", "partiallinearizations", "largest"}
+    | {"clientid", "start", "end", "originalstart", "originalend", "description", "metadata"}
+)
 
 
 class Operation(NamedTuple):
@@ -148,17 +152,22 @@ def operations_on(page: Data, line: int, renamed: Mapping[str, str]) -> Iterator
     partitions = page.get("Partitions") if isinstance(page, dict) else page
     if not isinstance(partitions, list):
         raise Strange("Porcupine's HTML page contains no history", line)
+    around = _new(page)  # Fields outside the operations are named with the next operation.
     for at, partition in enumerate(partitions):
         shown = partition.get("History") if isinstance(partition, dict) else None
+        if not isinstance(partition, dict) or not isinstance(shown, list | None):
+            raise Strange("a partition must have a list of operations, its History", line)
+        around += _new(partition)
         found: list[Operation] = []
-        for value in shown if isinstance(shown, list) else ():
+        for value in shown or ():
             fields = _fields(value)
             begin, end, client = map(fields.get, ("start", "end", "clientid"))
             if not (is_integer(begin) and is_integer(end) and is_integer(client)):
                 raise Strange("an operation lacks its client, start or end", line)
             described = _described(in_words(fields.get("description")), line, renamed)
             returned = None if _is_open_end(begin, end) else end
-            found.append(Operation(line, client, begin, returned, *described))
+            found.append(Operation(line, client, begin, returned, *described, around + _new(value)))
+            around = ()
         if any(each.key is not None for each in found):
             found = [_with_key(each) for each in found]
         elif len(partitions) > 1:
@@ -194,6 +203,11 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
         ended = replace(asked, type=kind, value=answered, time=_ended(each), error=error)
         entries += (replace(asked, unused=each.unused), ended)
     return numbered(entries)
+
+
+def _new(part: Data) -> tuple[str, ...]:
+    """Return the names of the unknown fields in one part of a page's data."""
+    return tuple(name for name, item in _fields(part).items() if item and name not in _ON_A_PAGE)
 
 
 def _moment(time: Data) -> float | None:
@@ -378,16 +392,19 @@ def _described(
     f, given, told = _function(parts["f"], renamed), _listed(parts["given"]), parts["told"] or ""
     answers = _listed(told[1:-1] if told.startswith("(") else told)
     is_bare = not told.startswith(("'", '"'))
+    is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
+    if len(answers) > 1 and not is_versioned:
+        raise Strange(f"{text[:60]!r} has more than one answer", line)
     if f in READS:
+        if len(given) > 1:
+            raise Strange(f"{text[:60]!r} reads more than one key", line)
         key = given[0] if given else None
-        if len(answers) == 3:  # A value, its version and an error.
+        if is_versioned:
             value, version, error = answers
             return f, key, None, [value, _integer(version)], _error(error)
-        if len(answers) > 1:
-            raise Strange(f"{text[:60]!r} has more than one answer", line)
         is_error = is_bare and (told in _UNKNOWN or _NEGATIVE.search(told.lower()))
         return f, key, None, answers[0] if answers else None, told if is_error else ""
-    answer, error = answers[-1] if answers else None, ""
+    answer, error = answers[0] if answers else None, ""
     if answer in ("true", "false") or (f == "cas" and told == "fail"):
         answer = answer == "true"
     elif isinstance(answer, str) and (is_bare or answer.startswith("Err")):

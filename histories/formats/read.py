@@ -18,6 +18,7 @@ from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.exported import EXPORT_BEGINS, opening_in
 from hearsay.histories.formats.foreign import read_export, read_foreign
 from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.operations import unknown_fields
 from hearsay.histories.formats.source import BEGINNING, Place, Progress, TextFile, sources_of
 from hearsay.histories.formats.syntax.edn import Fault, spans
 from hearsay.histories.history import History
@@ -189,7 +190,9 @@ def _journal(source: TextFile, progress: Progress) -> Reading:
             return Reading(scanned.history, "journal", torn=scanned.torn, events=scanned.events)
     try:
         journal = read_journal(path)
-        return Reading(history_of(journal), "journal", torn=journal.torn, events=journal.events)
+        left_out = tuple(unknown_fields(journal.unused).items())
+        history = history_of(journal)
+        return Reading(history, "journal", left_out, torn=journal.torn, events=journal.events)
     except MalformedHistory as error:
         raise _with_column(error, source) from error
 

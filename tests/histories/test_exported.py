@@ -91,6 +91,15 @@ def test_the_export_says_what_jepsens_fields_lack(
     assert "1 operation, " in capsys.readouterr().err
 
 
+def test_the_export_says_that_it_cuts_a_session(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = tmp_path / "history.txt"
+    path.write_text("0 :invoke :write 1\n0 :info :write 1\n0 :invoke :write 2\n0 :ok :write 2\n")
+    export_target(str(path), "edn", "-", tmp_path)
+    assert "1 call of unknown outcome a new process" in capsys.readouterr().err
+
+
 def test_an_edited_entry_counts_and_a_broken_one_is_placed(tmp_path: Path) -> None:
     _, edn = exported(run_of("register"), tmp_path)
     text = edn.read_text()

@@ -91,14 +91,25 @@ def surprises(value: Any) -> Iterator[Any]:
             yield from ([*value[:at], other, *value[at + 1 :]] for other in surprises(item))
 
 
+def in_columns(record: dict[str, Any]) -> str:
+    """Write a line of Jepsen's logs; a further field becomes a further value."""
+    values = (in_edn(record[name]) for name in ("value", "surprise") if name in record)
+    return f"0\t:{record['type']}\t:{record['f']}\t{' '.join(values)}"
+
+
 WRITERS: dict[str, Callable[[Any], str]] = {
     "history.json": json.dumps,
     "history.edn": lambda record: in_edn(record).replace('"process"', ":process"),
-    "history.txt": lambda it: f"0\t:{it['type']}\t:{it['f']}\t{in_edn(it['value'])}",
+    "history.txt": in_columns,
+    "jepsen.log": lambda it: f"INFO [2026-03-02 10:11:12,355] jepsen.print: {in_columns(it)}",
+    "porcupine.log": lambda it: f"INFO  jepsen.util - {in_columns(it)}",
+    "page.html": lambda it: f"<html>Porcupine\nconst data = {json.dumps(it)}",
+    "isolation.txt": lambda it: f"{it[0]}({','.join(map(str, it[1:]))})",
 }
+JEPSENS_FILES = ("history.json", "history.edn", "history.txt", "jepsen.log", "porcupine.log")
 
 
-def understood(path: Path, form: Form, records: list[dict[str, Any]]) -> object:
+def understood(path: Path, form: Form, records: Sequence[Any]) -> object:
     """Return all that the checkers and the user get from a file."""
     path.write_text("".join(f"{WRITERS[path.name](record)}\n" for record in records))
     try:
@@ -111,7 +122,7 @@ def understood(path: Path, form: Form, records: list[dict[str, Any]]) -> object:
 @pytest.mark.parametrize(
     ("name", "form", "records"),
     [
-        *((name, form, jepsens(calls)) for form, calls in JEPSENS for name in WRITERS),
+        *((name, form, jepsens(calls)) for form, calls in JEPSENS for name in JEPSENS_FILES),
         *(("history.json", form, porcupines(calls)) for form, calls in PORCUPINES),
     ],
 )
@@ -125,12 +136,100 @@ def test_no_surprise_goes_unnoticed(
     for at, record in enumerate(records):
         fields = record.keys() & {"value", "Input", "Output"}
         changes = [{field: other} for field in fields for other in surprises(record[field])]
-        has_fields = name != "history.txt"
-        for change in [{"surprise": 7}] * has_fields + changes:
+        for change in [{"surprise": 7}, *changes]:
             changed = [*records[:at], {**record, **change}, *records[at + 1 :]]
             if understood(tmp_path / name, form, changed) == usual:
                 unnoticed.append(changed[at])
     assert not unnoticed, "\n".join(map(str, unnoticed))
+
+
+def journal(call: dict[str, Any], *values: Any) -> list[dict[str, Any]]:
+    where = {"time": 1, "op": 0, "process": 0}
+    return [
+        {"event": "opened"},
+        {"event": "invoked", **where, "call": call},
+        {"event": "completed", **where, "outcome": {"type": "ok", "values": list(values)}},
+    ]
+
+
+def page(*texts: str) -> list[dict[str, Any]]:
+    history = [
+        {"ClientId": 0, "Start": 2 * at, "End": 2 * at + 1, "Description": text}
+        for at, text in enumerate(texts)
+    ]
+    return [{"Partitions": [{"History": history}]}]
+
+
+def etcd(asked: dict[str, Any], told: dict[str, Any]) -> dict[str, Any]:
+    return {"ClientId": 0, "Input": asked, "Call": 1, "Output": told, "Return": 2}
+
+
+READ = {"f": "read", "key": "x"}
+PAIR = {"Key": "x", "Value": {"Value": "a"}}
+ETCD = [
+    etcd(
+        {"Type": "txn", "Txn": {"OperationsOnSuccess": [{"Type": "put-operation", "Put": PAIR}]}},
+        {"Txn": {"Failure": False, "Results": [{}]}},
+    ),
+    etcd({"Type": "range", "Range": {"Start": "y"}}, {"Range": {"KVs": [PAIR]}}) | {"ClientId": 1},
+]
+DBCOP = [
+    {"events": [{"Write": {"variable": 1, "version": 2}}, ["r", 1, 2]], "committed": True},
+    {"events": [{"write": False, "variable": 1, "value": 2, "success": True}], "success": True},
+]
+
+
+@pytest.mark.parametrize(
+    ("name", "form", "records"),
+    [
+        ("history.json", Registers(), journal(READ, 1)),
+        ("history.json", Registers(), journal({"f": "write", "key": "x", "value": 1})),
+        ("history.json", LISTS, journal({"f": "txn", "key": "", "micro": [READ]}, [1])),
+        ("history.json", REGISTERS, ETCD),
+        ("history.json", REGISTERS, [{"data": [DBCOP]}]),
+        ("isolation.txt", REGISTERS, [["w", 1, 2, 0, 0], ["r", 1, 2, 1, 1]]),
+        ("page.html", Registers(), page("put('x', 'a')", "get('x') -> 'a'")),
+    ],
+)  # fmt: skip
+def test_no_surprise_anywhere_in_a_record_goes_unnoticed(
+    name: str, form: Form, records: list[Any], tmp_path: Path
+) -> None:
+    usual = understood(tmp_path / name, form, records)
+    assert isinstance(usual, tuple)
+    assert usual[1] == (), "an ordinary file makes no noise"
+    unnoticed = [
+        other
+        for at, record in enumerate(records)
+        for other in (surprises(record) if name != "isolation.txt" else steps_like(record))
+        if understood(tmp_path / name, form, [*records[:at], other, *records[at + 1 :]]) == usual
+    ]
+    assert not unnoticed, "\n".join(map(str, unnoticed))
+
+
+def steps_like(step: list[Any]) -> Iterator[list[Any]]:
+    return (other for other in surprises(step) if isinstance(other, list))
+
+
+@pytest.mark.parametrize(
+    ("form", "text"),
+    [
+        (Registers(), "get('x'$) -> 'a'$"),
+        (Registers(), "put('x', 'a'$) -> $OK"),
+        (Registers(), "cas('x', 'a', 'b'$) -> $true"),
+        (Versions(), "get('x'$) -> ('a', '1', 'OK'$)"),
+        (Versions(), "put('x', 'a', '0'$) -> ($'OK')"),
+        (Queues(), "dequeue() -> $'a'"),
+    ],
+)
+def test_no_surprise_in_a_description_goes_unnoticed(form: Form, text: str, tmp_path: Path) -> None:
+    # A further item appears at each "$" in turn.
+    path = tmp_path / "page.html"
+    usual = understood(path, form, page(text.replace("$", "")))
+    assert isinstance(usual, tuple)
+    for at in (at for at, letter in enumerate(text) if letter == "$"):
+        item = ", 'surprise'" if text[at - 1] == "'" else "'surprise', "
+        changed = (text[:at] + item + text[at:]).replace("$", "")
+        assert understood(path, form, page(changed)) != usual, changed
 
 
 def verdict_of(path: Path, asked: str, **rename: str) -> str:
@@ -243,6 +342,14 @@ def in_jepsens_words(calls: str) -> str:
 def test_an_answer_with_two_meanings_is_refused(asked: str, calls: str, tmp_path: Path) -> None:
     (path := tmp_path / "history.edn").write_text(in_jepsens_words(calls))
     assert verdict_of(path, asked) == "refused"
+
+
+@pytest.mark.parametrize(("expected", "seen"), [("valid", 1), ("invalid", 2)])
+def test_a_clients_order_bounds_a_growing_number(expected: str, seen: int, tmp_path: Path) -> None:
+    # Completions without times all happen at one instant.
+    lines = in_jepsens_words(f"inc 1 -> 1; read nil -> 1; read nil -> {seen}; inc 1 -> 1")
+    (path := tmp_path / "history.edn").write_text("\n".join(lines.splitlines()[1::2]))
+    assert verdict_of(path, "--workload monotonic") == expected
 
 
 PUT: Call = ("put", {"Value": "a"}, {})

@@ -93,6 +93,11 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
             f"note: Jepsen's fields cannot hold all of {counted(inexact, 'operation')}, such as a"
             f" read of an absent key, or the value that a failed cas found; the rest {fate}"
         )
+    if moved := sum(op.left_by is not None for op in source.history.ops):
+        print_error(
+            f"note: the export gives {counted(moved, 'call')} of unknown outcome a new process,"
+            " and so loses what the same client had done before"
+        )
     if source.traces:
         print_error("note: the nodes' traces are not exported, nor violations that only they show")
     return lines

@@ -43,7 +43,7 @@ from hearsay.histories.columns import (
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 from hearsay.histories.formats.syntax import journal_scanner as scanner
 from hearsay.histories.history import History
-from hearsay.histories.journal import LINE_BYTES_MAX, torn_line
+from hearsay.histories.journal import LINE_BYTES_MAX, torn_line, unused_fields
 from hearsay.histories.lazy_ops import LazyOps
 from hearsay.histories.op import FOREVER, Nanos
 from hearsay.histories.pairing import UNFINISHED, pair
@@ -195,7 +195,7 @@ class _Tables:
 
     def _take_strange(self, line: bytes) -> None:
         event = self.decoder.decode(line)
-        if (self.events == 0) != isinstance(event, Opened):
+        if (self.events == 0) != isinstance(event, Opened) or any(unused_fields(line, event)):
             raise _Declined
         if not isinstance(event, Opened):
             if event.time < self.state[scanner.LATEST]:
