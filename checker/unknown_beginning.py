@@ -8,6 +8,7 @@ from itertools import islice, product
 from typing import ClassVar, Final
 
 from hearsay.checker.base import Budget, Checker
+from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.causal import CausalChecker
 from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
@@ -49,12 +50,15 @@ class FromAnyBeginning:
         return self.checker.name
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        choice = _Choice(_possible(self.checker, history, self.functions))
+        checker = self.checker
+        if isinstance(checker, BankChecker):  # Whatever the accounts held, they had some total.
+            checker = replace(checker, total=None)
+        choice = _Choice(_possible(checker, history, self.functions))
         quiet = replace(budget, explaining=None)  # One refuted state is no verdict yet.
         for _ in range(_TRIES_MAX + len(choice.possible)):
             contents = {key: choice.possible[key].values[at] for key, at in choice.chosen.items()}
             begun = with_beginning(history, contents, self.functions)
-            verdict = check_from_initial_state(self.checker, begun, quiet)
+            verdict = check_from_initial_state(checker, begun, quiet)
             if isinstance(verdict, Valid) or not (isinstance(verdict, Invalid) or choice.refuted):
                 return verdict
             if not isinstance(verdict, Invalid):

@@ -131,8 +131,8 @@ def _parse(
             jepsen = Jepsen(renamed)
             parsed.entries = numbered(list(jepsen.entries(file.maps(progress))))
             parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
-            if isinstance(file, LogFile) and file.continued:
-                parsed.left_out["lines after the first line of an error"] = len(file.continued)
+            if isinstance(file, LogFile):
+                parsed.left_out += file.left_out
     if format_.startswith("porcupine") and any(
         entry.error == porcupine.NEVER_RETURNED for entry in parsed.entries
     ):

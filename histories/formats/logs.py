@@ -12,6 +12,7 @@ from the logs of an etcd test that Porcupine is tested with.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
@@ -31,6 +32,7 @@ _ENTRY: Final = (
 )
 _CLOCK: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
 _BROKEN_ENTRY: Final = re.compile(r"\s*:?[\w.-]+\t:\w+\t")
+_BROKEN_LOGGED: Final = re.compile(_LOGGED + _BROKEN_ENTRY.pattern)
 _BATCH: Final = 4096
 
 
@@ -41,13 +43,13 @@ class LogFile:
     Attributes:
         logged: True if each line begins with a logger's prefix, such as level and timestamp.
         mixed: True if other lines appear between entries.
-        continued: The index of each line read so far that continues the error of an entry.
+        left_out: Counts the lines read so far that may matter but are no entries, by reason.
     """
 
     source: TextFile
     logged: bool = False
     mixed: bool = False
-    continued: list[int] = field(default_factory=list)
+    left_out: Counter[str] = field(default_factory=Counter)
 
     def maps(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
         """Yield each entry as a map, with the index of its line.
@@ -100,10 +102,12 @@ class LogFile:
             if parts := pattern.fullmatch(line):
                 may_go_on = parts["error"] is not None or _is_nemesis(parts)
                 yield number, parts
+            elif self.mixed and _BROKEN_LOGGED.match(line):
+                self.left_out["lines that only resemble entries"] += 1
             elif self.mixed or not line.strip():
                 continue
             elif may_go_on and not _BROKEN_ENTRY.match(line):
-                self.continued.append(number)
+                self.left_out["lines after the first line of an error"] += 1
             else:
                 raise self.source.broken(
                     "must have the form 'process :type :f value', as in a Jepsen log",

@@ -143,6 +143,14 @@ def test_no_surprise_goes_unnoticed(
     assert not unnoticed, "\n".join(map(str, unnoticed))
 
 
+@pytest.mark.parametrize("name", ["history.txt", "jepsen.log", "porcupine.log"])
+def test_a_line_of_an_unknown_type_is_noticed(name: str, tmp_path: Path) -> None:
+    records = jepsens([("write", 1, 1)])
+    usual = understood(tmp_path / name, Registers(), records)
+    records.append({**records[-1], "type": "surprise"})
+    assert understood(tmp_path / name, Registers(), records) != usual
+
+
 def journal(call: dict[str, Any], *values: Any) -> list[dict[str, Any]]:
     where = {"time": 1, "op": 0, "process": 0}
     return [
@@ -285,11 +293,25 @@ OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"
         ("set", "add 1 -> 1; contains 1 -> true; remove 1 -> 1; contains 1 -> _", "false", "true"),
         ("set", "add [0 1] -> nil; read [0 nil] -> _", "[0 [1]]", "[1]"),
         ("counter", "add 1.0 -> 1; read nil -> 1; read nil -> _", "1.0", "1.5"),
+        ("counter", "add 1 -> 1; read nil -> 1; read nil -> _", '"1"', '"7"'),
+        ("--workload g-counter", "add 1 -> 1; read nil -> _, :final? true", "1", "nil"),
+        (
+            "--workload sequential",
+            "write 1 -> 1; read 1 -> [1 _]",
+            '["1_1" "1_0"]',
+            '["9_1" "1_0"]',
+        ),
         ("list-append", "append 1 -> 1; read nil -> [1]; read nil -> _", "[1]", "nil"),
         ("--workload set-full", "add 1 -> 1; read nil -> #{1}; read nil -> _", "#{1}", "nil"),
         ("--workload bank", f"read nil -> [5 5]; {OWED}; read nil -> _", "[[0 1] [1 9]]", "[1 5]"),
         ("--workload bank", "read nil -> {0 5, 1 5}; read nil -> _", "[5 5]", "nil"),
         ("--workload bank 2 funds=borrowed", f"{OWED}; read nil -> _", "[-2 6]", "[-4 4]"),
+        (
+            "--workload bank unknown funds=borrowed",
+            f"read nil -> [2 2]; {OWED}; read nil -> _",
+            "[-2 6]",
+            "[-2 7]",
+        ),
         (
             "--workload total-queue",
             "enqueue 1 -> 1; enqueue 2 -> 2; enqueue 3 -> 3; drain nil _; drain nil -> [3]",

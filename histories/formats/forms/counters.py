@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar, Final
@@ -24,6 +25,7 @@ from hearsay.histories.formats.forms.base import (
 
 _TELL_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
 NO_SUM: Final = LeftOut("reads whose answer is not a number")
+_DIGITS: Final = re.compile(r"-?[0-9]{1,18}")
 _TOKENS: Final = ("fence", "token", "fencing-token")
 
 
@@ -64,6 +66,8 @@ class Counters(Objects):
                 raise self.unknown(asked)
 
     def answer(self, call: Call, given: Data, told: Data, entry: HistoryEntry) -> Iterable[Reading]:
+        if isinstance(call, Read) and isinstance(told, str) and _DIGITS.fullmatch(told):
+            told = int(told)  # Stores such as Redis answer with a text.
         is_number = is_integer(told) or isinstance(told, float)
         # If an increment has an amount, the answer normally repeats it: it is not the sum.
         if is_number and (isinstance(call, Read) or given is None):
@@ -71,7 +75,8 @@ class Counters(Objects):
         if isinstance(call, Increment):
             return super(Counters, self).answer(call, number(given), number(told), entry)
         if told is None:
-            return answered_with(call, None) if self.nil_is_absent else (NIL,)
+            # To leave out a final read would hide that the whole counter is gone.
+            return answered_with(call, None) if self.nil_is_absent or entry.final else (NIL,)
         return (NO_SUM,)
 
 

@@ -96,20 +96,24 @@ class Subkeys(Snapshots):
 
     Attributes:
         widths: The number of subkeys of each key, as far as reads show it.
+        has_names: True if any read shows the name of a subkey. Then nobody wrote any other value.
     """
 
     widths: dict[str, int] = field(default_factory=dict)
+    has_names: bool = False
 
     def suited_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del nil_is_absent
         keys, widths = KeyNames(), dict[str, int]()
+        has_names = False
         for entry in entries:
             match entry:
                 case HistoryEntry(type="ok", f="read" | "get", value=[key, list() as seen]):
                     widths[keys.of(key)] = max(len(seen), widths.get(keys.of(key), 0))
+                    has_names = has_names or f"{keys.of(key)}_0" in seen
                 case _:
                     pass
-        return replace(self, keys=keys, widths=widths)
+        return replace(self, keys=keys, widths=widths, has_names=has_names)
 
     def is_repeated(self, given: Data, told: Data) -> bool:
         return given == told or (isinstance(told, list) and told[:1] == [given])
@@ -121,9 +125,11 @@ class Subkeys(Snapshots):
             case _, [key, list() as seen]:
                 name = self.keys.of(key)
                 reads = tuple(Read(f"{name}.{at}") for at in reversed(range(len(seen))))
-                there = (None if value is None else 1 for value in seen)
-                usual = {None, *(f"{name}_{at}" for at in range(len(seen)))}
-                odd = (_ODD_SUBKEY for value in seen if scalar(value) not in usual)
+                values = [scalar(value) for value in seen]
+                usual: dict[object, int | None] = {f"{name}_{at}": 1 for at in range(len(seen))}
+                usual[None] = None
+                there = (usual.get(each, str(each) if self.has_names else 1) for each in values)
+                odd = (_ODD_SUBKEY for each in values if not (self.has_names or each in usual))
                 return *answered_with(Txn("", reads), *there), *odd
             case _:
                 return (LeftOut("reads whose answer is not [key [subkeys]]"),)
