@@ -57,6 +57,7 @@ class Cluster:
         # The prefixes that leaders committed, indexed by whether the leader's own disk held the
         # entry at that time, and then by (term, voters in force).
         self._decided: tuple[dict[tuple[int, tuple[str, ...]], list[TermPrefix]], ...] = ({}, {})
+        self._ahead_of_own_disk: set[Sighting] = set()
         self._durable: dict[int, dict[str, list[TermPrefix]]] = {}
         self._durable_terms: list[int] = []
         self._acknowledged = Completeness(self.root)
@@ -196,6 +197,8 @@ class Cluster:
             if prefix.truncated_term is not None and prefix.truncated_term >= term:
                 self._report_truncated(prefix)
             prefix = prefix.parent
+        if not own_disk:
+            self._ahead_of_own_disk.add(here)
         decisions = self._decided[own_disk].setdefault((term, voters), [])
         add_longest(decisions, TermPrefix(term, log, here))
         self._report_lost_commit(self._commits.promised(term, log, here))
@@ -272,10 +275,10 @@ class Cluster:
 
     def finish(self, evidence: TraceEvidence, findings: Violations) -> None:
         """Run the checks that need all events, such as vote counts, and report to ``findings``."""
-        for own_disk, by_term in enumerate(self._decided):
+        for by_term in self._decided:
             for (_, voters), records in by_term.items():
                 for record in records:
-                    self._check_quorum(record, voters, bool(own_disk), evidence, findings)
+                    self._check_quorum(record, voters, evidence, findings)
         for term in sorted(self._elections):
             for election in self._elections[term]:
                 self._check_election(term, election, evidence, findings)
@@ -383,7 +386,6 @@ class Cluster:
         self,
         decision: TermPrefix,
         members: tuple[str, ...],
-        own_disk: bool,
         evidence: TraceEvidence,
         findings: Violations,
     ) -> None:
@@ -399,6 +401,7 @@ class Cluster:
         needed = len(members) // 2 + 1 - unheard
 
         def holders_of(record: TermPrefix) -> list[str]:
+            own_disk = record.sighting not in self._ahead_of_own_disk
             return [
                 member
                 for member in members
