@@ -132,7 +132,7 @@ TRIALS: Final = (
     Trial("--system redis --workload set-full --faults partition,kill,pause", "lost-element"),
     Trial("--system redis --nodes 1 --workload set-full --faults fill-disk --time 10"),
     Trial(f"--system maelstrom {_GOSSIP} --faults partition,weather,pause,skew --time 15"),
-    Trial(f"--system maelstrom {_ONCE} --faults partition,weather --time 15", "never settles"),
+    Trial(f"--system maelstrom {_ONCE} --faults partition,weather --time 15", "lost-element"),
 )
 
 

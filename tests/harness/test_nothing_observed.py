@@ -118,7 +118,7 @@ ALONE: Final = {
     ),
     "one snapshot of a group": (
         CheckOptions(workload="long-fork"),
-        "1: write a 1 [0, 1]\n0: txn { read a; read b } -> 1 | nil [0, 1]",
+        "1: txn { write a 1 } [0, 1]\n0: txn { read a; read b } -> 1 | nil [0, 1]",
     ),
     "one call of a session": (
         CheckOptions(workload="session-guarantees"),

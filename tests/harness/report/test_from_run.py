@@ -67,12 +67,12 @@ def test_a_report_without_messages_is_a_report(
 def test_a_report_that_cannot_be_written_leaves_the_verdict(
     stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def full(self: Path, *_: object, **__: object) -> int:
-        raise OSError(28, "No space left on device", str(self))
+    def full(path: Path, _: bytes) -> None:
+        raise OSError(28, "No space left on device", str(path))
 
     store, run, analysis = stored
     run.verdict.unlink(missing_ok=True)
-    monkeypatch.setattr(Path, "write_text", full)
+    monkeypatch.setattr(from_run, "replace_file", full)
     done = store_verdict(store, run, analysis)
     assert "No space left on device" in done.report
     assert run.read_verdict() == done.analysis.verdict
