@@ -14,7 +14,7 @@ from pathlib import Path
 
 import nox
 
-from hearsay.harness.operating_system import cores
+from hearsay.operating_system import cores
 
 nox.options.sessions = ["lint", "tests"]
 nox.options.default_venv_backend = "none"
@@ -33,10 +33,10 @@ CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
 PROPERTIES = (
     "tests/nemesis",
     "tests/histories",
-    "tests/harness/simulated",
+    "tests/hearsay/lab/simulated",
     "tests/system_under_test/gossip_raft/core",
     "tests/workloads",
-    "tests/harness/test_every_workload.py",
+    "tests/hearsay/test_every_workload.py",
 )
 """The tests, most of them property-based, that the session ``nightly`` runs with new examples."""
 DRAWING = ("-m", "hypothesis and not live")
@@ -89,10 +89,10 @@ def browser(session: nox.Session) -> None:
     if not any(map(shutil.which, CHROMIUM)):
         _install(session, "chromium")
     if shutil.which("npm"):
-        session.run(PYTHON, "-m", "hearsay.harness.report.bundle", "--check")
+        session.run(PYTHON, "-m", "hearsay.report.bundle", "--check")
     else:
         session.log("npm is missing: not checking that report.js is up to date with its sources")
-    session.run(PYTHON, "-m", "pytest", "-m", "browser", "tests/harness", *session.posargs)
+    session.run(PYTHON, "-m", "pytest", "-m", "browser", "tests/hearsay", *session.posargs)
 
 
 @nox.session
@@ -226,7 +226,7 @@ def definition(session: nox.Session) -> None:
     count = int([*session.posargs, "100000"][0])
     models = "tests/checker/linearizability/test_many_small_histories.py"
     session.run(PYTHON, "-m", "pytest", "-q", "--histories", str(count), models)
-    workloads = "tests/harness/test_every_workload.py"
+    workloads = "tests/hearsay/test_every_workload.py"
     each = str(count // 25)
     session.run(PYTHON, "-m", "pytest", "-q", "-rP", "--histories", each, workloads)
 

@@ -66,7 +66,7 @@ from hearsay.checker.linearizability.near_linear.base import Clash, Rows
 from hearsay.checker.linearizability.near_linear.choose import dispatch_all
 from hearsay.checker.models.catalogue import FORMS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
-from hearsay.harness.compile_kernels import compile_kernels
+from hearsay.compile_kernels import compile_kernels
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.formats.syntax.journal_columns import scan_journal
 from hearsay.histories.history import History

@@ -16,15 +16,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.harness.cli.running.zoo_live import RUN_SECONDS, LiveRow, hunt_with
-from hearsay.harness.exploration.live_bug_hunt import live_config
-from hearsay.harness.exploration.live_explorers import LIVE_EXPLORERS, live_explorer
-from hearsay.harness.kernel_cache import use_kernel_cache
-from hearsay.harness.run.options import ALL
-from hearsay.harness.seeds import derive
-from hearsay.harness.wall_clock import RunClock
-from hearsay.harness.workers import spread
+from hearsay.kernel_cache import use_kernel_cache
+from hearsay.lab.cli.zoo_live import RUN_SECONDS, LiveRow, hunt_with
+from hearsay.lab.exploration.live_bug_hunt import live_config
+from hearsay.lab.exploration.live_explorers import LIVE_EXPLORERS, live_explorer
+from hearsay.runs.options import ALL
+from hearsay.seeds import derive
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.wall_clock import RunClock
+from hearsay.workers import spread
 
 BUGS: Final = (
     *("any-branch-commit", "unchecked-pull", "forgets-vote"),

@@ -30,10 +30,10 @@ from benchmarks.proxy_peers import (
     serve,
     serve_calls,
 )
-from hearsay.harness.wall_clock import cpu_seconds
 from hearsay.nemesis.proxy.control import ProxyLayer
 from hearsay.system_under_test.conditions import Meddled, Meddling
 from hearsay.system_under_test.control import CLIENTS, Link
+from hearsay.wall_clock import cpu_seconds
 
 NODE = "server"
 DIRECT, PROXIED, FOLLOWED = "direct", "through a proxy", "through a relay"

@@ -33,7 +33,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.transactions.check import Judgement, check, judge
 from hearsay.checker.transactions.checker import DEFAULT_MODELS
 from hearsay.checker.transactions.drawing import draw
-from hearsay.harness.garbage_collection import uncollected
+from hearsay.garbage_collection import uncollected
 from hearsay.histories.call import Append, Ok, Read, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, Opened
 from hearsay.histories.formats.forms.transactions import LISTS, REGISTERS

@@ -19,13 +19,6 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    from hearsay.harness.systems.maelstrom.client import MaelstromClient, MaelstromError
-    from hearsay.harness.systems.maelstrom.network import MaelstromNetwork
-    from hearsay.harness.systems.own.interface.node import Node
-    from hearsay.harness.systems.own.interface.programs import find_program
-    from hearsay.harness.systems.own.interface.steps import Step, in_steps
-    from hearsay.harness.systems.own.interface.system import Client, System
-    from hearsay.harness.testing import check
     from hearsay.histories.call import (
         Acquire,
         Add,
@@ -53,6 +46,13 @@ if TYPE_CHECKING:
     )
     from hearsay.histories.history import History
     from hearsay.histories.op import Op
+    from hearsay.systems.interface.node import Node
+    from hearsay.systems.interface.programs import find_program
+    from hearsay.systems.interface.steps import Step, in_steps
+    from hearsay.systems.interface.system import Client, System
+    from hearsay.systems.maelstrom.client import MaelstromClient, MaelstromError
+    from hearsay.systems.maelstrom.network import MaelstromNetwork
+    from hearsay.testing import check
 
 __all__ = [
     "Acquire",
@@ -93,16 +93,16 @@ __all__ = [
 ]
 
 _ELSEWHERE: Final = {
-    "Client": "harness.systems.own.interface.system",
-    "MaelstromClient": "harness.systems.maelstrom.client",
-    "MaelstromError": "harness.systems.maelstrom.client",
-    "MaelstromNetwork": "harness.systems.maelstrom.network",
-    "Node": "harness.systems.own.interface.node",
-    "Step": "harness.systems.own.interface.steps",
-    "System": "harness.systems.own.interface.system",
-    "find_program": "harness.systems.own.interface.programs",
-    "in_steps": "harness.systems.own.interface.steps",
-    "check": "harness.testing",
+    "Client": "systems.interface.system",
+    "MaelstromClient": "systems.maelstrom.client",
+    "MaelstromError": "systems.maelstrom.client",
+    "MaelstromNetwork": "systems.maelstrom.network",
+    "Node": "systems.interface.node",
+    "Step": "systems.interface.steps",
+    "System": "systems.interface.system",
+    "find_program": "systems.interface.programs",
+    "in_steps": "systems.interface.steps",
+    "check": "testing",
     "History": "histories.history",
     "Op": "histories.op",
 }

@@ -1,6 +1,6 @@
 """Let ``python -m hearsay`` do the same as the command ``hearsay``."""
 
-from hearsay.harness.cli.main import main
+from hearsay.cli.main import main
 
 if __name__ == "__main__":
     main()

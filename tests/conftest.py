@@ -16,8 +16,8 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import settings
 
-from hearsay.harness.garbage_collection import collect_seldom
-from hearsay.harness.kernel_cache import use_kernel_cache
+from hearsay.garbage_collection import collect_seldom
+from hearsay.kernel_cache import use_kernel_cache
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 

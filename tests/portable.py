@@ -18,7 +18,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from tests.harness.test_installed import build_wheel
+from tests.hearsay.test_installed import build_wheel
 from tests.processes import ROOT
 
 VERSIONS: Final = ("3", "3.14")

@@ -11,7 +11,6 @@ from typing import Final
 import grpc.aio
 
 from benchmarks.measure import Limit, Round, closed_loop, now_ns
-from hearsay.harness.wall_clock import pause
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
@@ -21,6 +20,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import Peer
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.child import Death
+from hearsay.wall_clock import pause
 
 CLUSTER: Final = "benchmark"
 START_TIMEOUT_S: Final = 20.0

@@ -13,14 +13,14 @@ from typing import Any
 
 from mkdocs.structure.files import File
 
+from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
-from hearsay.harness.campaign.task import Task
-from hearsay.harness.judging.analysis import analyze
-from hearsay.harness.report.from_run import store_verdict
-from hearsay.harness.run.provenance import record_of
-from hearsay.harness.run.store import RunStore
-from hearsay.harness.simulated.files import write_run
-from hearsay.harness.simulated.run import simulate
+from hearsay.judging.analysis import analyze
+from hearsay.lab.simulated.files import write_run
+from hearsay.lab.simulated.run import simulate
+from hearsay.report.from_run import store_verdict
+from hearsay.runs.provenance import record_of
+from hearsay.runs.store import RunStore
 
 PICTURE = Path(__file__).parents[1] / "report.png"
 PAGE = "example-report.html"

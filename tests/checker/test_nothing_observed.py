@@ -16,7 +16,6 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.verdict import Cause, Inconclusive, Valid, Verdict
-from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.call import (
     Append,
     Call,
@@ -35,6 +34,7 @@ from hearsay.histories.call import (
 from hearsay.histories.columns import SAMPLES, observing, to_columns
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
+from hearsay.judging.question import CheckOptions, question_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.peers import PEERS
 from tests.ops import op_of

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.harness.exit_codes import ExitCode
-from tests.harness.cli.hearsay import command
+from hearsay.exit_codes import ExitCode
+from tests.hearsay.cli.hearsay import command
 
 ATTEMPTS: Final = 3
 """The number of seeds to try for a known anomaly, since the timing of live runs varies."""
@@ -41,7 +41,7 @@ class Trial:
 
 
 _GOSSIP: Final = (
-    "--set bin='python3 tests/harness/systems/maelstrom/gossiping.py' --workload broadcast"
+    "--set bin='python3 tests/hearsay/systems/maelstrom/gossiping.py' --workload broadcast"
 )
 _ONCE: Final = _GOSSIP.replace(".py'", ".py --once'")
 _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"

@@ -6,11 +6,11 @@ import runpy
 
 import pytest
 
-from tests.harness.cli.hearsay import hearsay_here
+from tests.hearsay.cli.hearsay import hearsay_here
 from tests.processes import ROOT
 
 PAGES = ROOT / "docs" / "databases"
-SYSTEMS = sorted(path.stem for path in (ROOT / "harness/systems/bundled").glob("[a-z]*.py"))
+SYSTEMS = sorted(path.stem for path in (ROOT / "hearsay/systems/bundled").glob("[a-z]*.py"))
 
 
 @pytest.mark.parametrize("system", SYSTEMS)

@@ -9,10 +9,10 @@ from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import FORMS, MODELS
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.harness.judging.judge import judge
 from hearsay.histories.beginning import first_seen, with_beginning
 from hearsay.histories.call import Value
 from hearsay.histories.notation import parse_history
+from hearsay.judging.judge import judge
 
 BEGUN: dict[str, tuple[str, dict[str, Value]]] = {
     "register": ("0: read k -> 7 [0, 1]\n0: write k 1 [2, 3]", {"k": 7}),

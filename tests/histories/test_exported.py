@@ -11,16 +11,16 @@ from msgspec import structs
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
-from hearsay.harness.cli.inspecting.export import export_target
-from hearsay.harness.exploration.swarm import draw_plan
-from hearsay.harness.judging.judge import judge
-from hearsay.harness.judging.question import NOTHING_ASKED, question_of
-from hearsay.harness.simulated.run import simulate
+from hearsay.cli.inspecting.export import export_target
 from hearsay.histories.call import Ok, observes
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.read import Reading, opening_of, read_history
 from hearsay.histories.journal import encode_event
+from hearsay.judging.judge import judge
+from hearsay.judging.question import NOTHING_ASKED, question_of
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS
 
 

@@ -6,7 +6,6 @@ from pathlib import Path
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
-from hearsay.harness.judging.judge import judge
 from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.formats.form import Form
 from hearsay.histories.formats.forms.counters import Locks
@@ -16,6 +15,7 @@ from hearsay.histories.formats.read import Reading, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import Nanos
+from hearsay.judging.judge import judge
 from hearsay.workloads.catalogue import workload
 from tests.ops import op_of
 

@@ -11,9 +11,6 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import combine
-from hearsay.harness.judging.judge import judge
-from hearsay.harness.judging.question import CheckOptions, question_of
-from hearsay.harness.run.verdict_file import word
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.form import Form
 from hearsay.histories.formats.forms.banks import Banks
@@ -27,6 +24,9 @@ from hearsay.histories.formats.forms.registers import Registers, Texts
 from hearsay.histories.formats.forms.transactions import LISTS, REGISTERS
 from hearsay.histories.formats.forms.versions import Versions
 from hearsay.histories.formats.read import read_history
+from hearsay.judging.judge import judge
+from hearsay.judging.question import CheckOptions, question_of
+from hearsay.runs.verdict_file import word
 
 Call = tuple[str, Any, Any]
 """A function, the value of its invocation, and that of its completion."""

@@ -15,7 +15,6 @@ PACKAGES = (
     "system_under_test",
     "nemesis",
     "workloads",
-    "harness",
     "benchmarks",
     "protos",
     "tests",

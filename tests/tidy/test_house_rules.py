@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import typer
 
-from hearsay.harness.cli.main import app
+from hearsay.cli.main import app
 from hearsay.workloads.catalogue import WORKLOADS, options
 from tests.tidy.committed import unwanted
 from tests.tidy.source_tree import nodes, parsed, python_files, relative
@@ -44,12 +44,12 @@ EXEMPT = {
     ("benchmarks/measure.py", "time.monotonic_ns"): "it measures",
     ("benchmarks/compaction.py", "time.perf_counter"): "it measures",
     ("system_under_test/gossip_raft/runtime/clock.py", "time.time"): "numbers a rebuilt node",
-    ("harness/wall_clock.py", "time.monotonic_ns"): "it is the harness's clock",
-    ("harness/wall_clock.py", "datetime.now"): "names run directories",
-    ("harness/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
+    ("hearsay/wall_clock.py", "time.monotonic_ns"): "it is the harness's clock",
+    ("hearsay/wall_clock.py", "datetime.now"): "names run directories",
+    ("hearsay/wall_clock.py", "asyncio.sleep"): "it is the harness's clock",
 }
 # Files in these folders are self-contained, like a user's, so they may repeat class names.
-MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "harness/systems/bundled/")
+MAY_REPEAT_NAMES = ("tests/", "benchmarks/", "hearsay/systems/bundled/")
 # Docstrings of functions, summaries of commands and the help of switches begin with one of these.
 VERBS = frozenset(Path(__file__).with_name("verbs.txt").read_text(encoding="utf-8").split())
 # An option's help that begins with one of these words is a sentence fragment.

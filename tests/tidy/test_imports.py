@@ -29,7 +29,7 @@ DIRECTED = "hearsay.system_under_test.gossip_raft.simulation.directed"
 
 # The longest prefix applies. Every package may import itself and the pure standard library.
 MAY_IMPORT: dict[str, frozenset[str]] = {
-    "hearsay": frozenset({"hearsay.histories", "hearsay.harness"}),
+    "hearsay": frozenset({"hearsay.histories", "hearsay"}),
     "hearsay.histories": frozenset({"numpy", "msgspec"}),
     "hearsay.histories.formats.syntax": frozenset(
         {"hearsay.histories", "numpy", "msgspec", "numba"}
@@ -57,7 +57,7 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     | frozenset({CONTROL, CONDITIONS, MACHINE, NAMES, "hearsay.histories", "msgspec"}),
     "hearsay.workloads": frozenset({"hearsay.histories", "hearsay.checker", CORE}),
     "hearsay.protos": frozenset({"grpc", "grpc_tools", "google.protobuf"}),
-    "hearsay.harness": frozenset(
+    "hearsay": frozenset(
         {
             "hearsay.histories",
             "hearsay.checker",
@@ -70,15 +70,15 @@ MAY_IMPORT: dict[str, frozenset[str]] = {
     | frozenset({"msgspec", "numpy", "typer", "click", "rich", "jinja2", "starlette", "uvicorn"})
     | frozenset({"distributed", "pyarrow"}),
     # Bundled systems use only Hearsay's public names and a database driver, as a user's would.
-    "hearsay.harness.systems.bundled": frozenset({"hearsay", "psycopg", "pymysql", "redis"}),
-    "hearsay.harness.kernel_cache": frozenset({"numba"}),
-    "hearsay.harness.pytest_plugin": frozenset({"hearsay.harness", "pytest"}),
-    "hearsay.harness.systems.gossip_raft.calls": frozenset(
+    "hearsay.systems.bundled": frozenset({"hearsay", "psycopg", "pymysql", "redis"}),
+    "hearsay.kernel_cache": frozenset({"numba"}),
+    "hearsay.pytest_plugin": frozenset({"hearsay", "pytest"}),
+    "hearsay.lab.cluster.calls": frozenset(
         {"hearsay.nemesis", "hearsay.protos", RUNTIME, "google.protobuf"}
     ),
     "benchmarks": frozenset(
         {
-            "hearsay.harness",
+            "hearsay",
             "hearsay.nemesis",
             "hearsay.system_under_test",
             "hearsay.checker",
@@ -132,13 +132,13 @@ IMPURE = (
     "hearsay.nemesis.proxy",
     RUNTIME,
     PROCESSES,
-    "hearsay.harness",
+    "hearsay",
     "hearsay.protos",
 )
 PURE_INSIDE_HARNESS = (
-    "hearsay.harness.driver.driver",
-    "hearsay.harness.driver.effects",
-    "hearsay.harness.seeds",
+    "hearsay.driver.driver",
+    "hearsay.driver.effects",
+    "hearsay.seeds",
 )
 # These otherwise pure modules may import modules by name, or read a file that the caller names.
 SHELL_LIBRARY = {
@@ -218,12 +218,10 @@ def _common_package(one: str, other: str) -> str:
 
 
 def test_an_import_against_the_layers_is_seen() -> None:
-    planted = ast.parse(
-        "import time\nfrom hearsay.harness import driver\nfrom . import op\nimport math"
-    )
+    planted = ast.parse("import time\nfrom hearsay import driver\nfrom . import op\nimport math")
     assert list(_violations("hearsay.checker.base", ast.walk(planted))) == [
         "1: hearsay.checker may not import time",
-        "2: hearsay.checker may not import hearsay.harness.driver",
+        "2: hearsay.checker may not import hearsay.driver",
         "3: relative import of ..op",
     ]
 
@@ -235,10 +233,9 @@ def test_nobody_imports_the_simulated_world_from_the_live_one() -> None:
 
 def test_nothing_needs_hypothesis_but_the_strategies() -> None:
     planted = ast.parse("from hearsay.nemesis import strategies\nfrom hypothesis import given")
-    assert list(_violations("hearsay.harness.exploration.swarm", ast.walk(planted))) == [
-        "1: hearsay.nemesis.strategies needs Hypothesis, "
-        "hearsay.harness.exploration.swarm must not",
-        "2: hearsay.harness may not import hypothesis.given",
+    assert list(_violations("hearsay.lab.exploration.swarm", ast.walk(planted))) == [
+        "1: hearsay.nemesis.strategies needs Hypothesis, hearsay.lab.exploration.swarm must not",
+        "2: hearsay may not import hypothesis.given",
     ]
     allowed = ast.walk(ast.parse("import hypothesis"))
     assert list(_violations("hearsay.nemesis.strategies", allowed)) == []

@@ -14,22 +14,22 @@ import pytest
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Cause, Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.harness.cli.inspecting.check import FileOptions, check_file
-from hearsay.harness.driver.planning import plan_faults
-from hearsay.harness.exit_codes import of_verdict
-from hearsay.harness.judging.judge import judge
-from hearsay.harness.judging.question import CheckOptions
-from hearsay.harness.run.options import RunOptions
-from hearsay.harness.run.resolve import check_options, workload_of
-from hearsay.harness.simulated.run import CORRECT, Plan, Simulated, simulate
+from hearsay.cli.inspecting.check import FileOptions, check_file
+from hearsay.driver.planning import plan_faults
+from hearsay.exit_codes import of_verdict
 from hearsay.histories.cluster.event import FaultBegan
+from hearsay.judging.judge import judge
+from hearsay.judging.question import CheckOptions
+from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
 from hearsay.nemesis.kinds import KINDS
+from hearsay.runs.options import RunOptions
+from hearsay.runs.resolve import check_options, workload_of
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
 from hearsay.system_under_test.names import SECOND
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.options import Setting
-from tests.harness.stored import store_run
+from tests.hearsay.stored import store_run
 from tests.sampling import deep_after
 
 FROM_TRACES: Final = frozenset({"raft", "availability", "backlog"})
@@ -206,7 +206,7 @@ def failing_run(workload: str) -> Simulated | None:
 @pytest.mark.parametrize("workload", CONTROLS)
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
-    monkeypatch.setattr("hearsay.harness.simulated.run.SETTLE_MAX", 5 * SECOND)
+    monkeypatch.setattr("hearsay.lab.simulated.run.SETTLE_MAX", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/anomalies.py which rule {control.seen} breaks"

@@ -10,8 +10,8 @@ from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.notation import parse_history
+from hearsay.judging.question import CheckOptions, question_of
 
 BAD = [
     (

@@ -14,11 +14,11 @@ from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.harness.judging.question import CheckOptions, question_of
 from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation import parse_history
 from hearsay.histories.op import FOREVER, Nanos
+from hearsay.judging.question import CheckOptions, question_of
 from tests.ops import op_of
 
 GOOD = {

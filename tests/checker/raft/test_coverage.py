@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from hearsay.checker.raft.coverage import visited
-from hearsay.harness.exploration.swarm import draw_plan
-from hearsay.harness.simulated.run import simulate
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -16,6 +14,8 @@ from hearsay.histories.cluster.trace import (
     Truncated,
 )
 from hearsay.histories.op import Nanos
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
 from tests.checker.raft.scripts import booted
 
 Traces = dict[str, list[NodeEvent]]

@@ -8,9 +8,9 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.harness.driver.planning import plan_faults
-from hearsay.harness.exploration.swarm import draw_plan
-from hearsay.harness.simulated.run import CORRECT, Simulated, simulate
+from hearsay.driver.planning import plan_faults
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import CORRECT, Simulated, simulate
 from hearsay.nemesis.plan import Pace
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.names import MS, SECOND

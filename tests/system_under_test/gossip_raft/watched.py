@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Final, TypeVar
 
-from hearsay.harness.seeds import derive
+from hearsay.seeds import derive
 from hearsay.system_under_test.conditions import Cut
 from hearsay.system_under_test.control import Link
 from hearsay.system_under_test.gossip_raft.core.messages import Body, Message, PutEntries

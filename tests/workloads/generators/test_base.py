@@ -50,7 +50,7 @@ from hearsay.workloads.generators.combinators import (
 )
 from hearsay.workloads.generators.draws import Draws, draw
 from hearsay.workloads.generators.simulation import Answer, SimulatedCall, simulate
-from tests.harness.virtual_run import answer
+from tests.hearsay.virtual_run import answer
 
 READS = Repeat(once(Read("x")))
 

@@ -20,8 +20,8 @@ from typing import Any
 import pytest
 from msgspec import structs
 
-from hearsay.harness.cli.running.zoo import TRANSCRIPTS
-from hearsay.harness.exploration.directed import JudgedWorld
+from hearsay.lab.cli.zoo import TRANSCRIPTS
+from hearsay.lab.exploration.directed import JudgedWorld
 from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
     Message,

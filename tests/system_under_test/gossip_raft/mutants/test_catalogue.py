@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.cli.running.zoo import SHRUNK
-from hearsay.harness.exploration.live_bug_hunt import why_not_live
-from hearsay.harness.shrinking.regression import read_steps
+from hearsay.lab.cli.zoo import SHRUNK
+from hearsay.lab.exploration.live_bug_hunt import why_not_live
+from hearsay.lab.shrinking.regression import read_steps
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE, ELSEWHERE, MISSED
 from hearsay.system_under_test.gossip_raft.mutants.page import Hunted, zoo_page

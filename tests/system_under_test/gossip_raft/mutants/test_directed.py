@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.harness.cli.running.zoo import TRANSCRIPTS
-from hearsay.harness.exploration.directed import JudgedWorld, judged
+from hearsay.lab.cli.zoo import TRANSCRIPTS
+from hearsay.lab.exploration.directed import JudgedWorld, judged
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.directed.transcript import replay
 from tests.golden_files import GoldenFiles

@@ -21,15 +21,15 @@ from typing import TypeAlias
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Verdict
-from hearsay.harness.exit_codes import ExitCode, of_verdict
-from hearsay.harness.run.verdict_file import sentence
-from hearsay.harness.wall_clock import RunClock, deadline_after, pause
+from hearsay.exit_codes import ExitCode, of_verdict
 from hearsay.histories.journal import read_trace
+from hearsay.runs.verdict_file import sentence
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import Put
 from hearsay.system_under_test.names import NodeId
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.wall_clock import RunClock, deadline_after, pause
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
 CLIENTS = 16

@@ -7,7 +7,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.harness.simulated.traces import node_events
+from hearsay.lab.simulated.traces import node_events
 from hearsay.system_under_test.gossip_raft.core.messages import Results
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Term

@@ -1,1 +1,0 @@
-"""Run a user's own ``System``, and keep the harness safe from the user's code."""

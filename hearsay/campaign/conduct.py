@@ -1,0 +1,258 @@
+"""Conduct a campaign: hand out the remaining work, and record the results.
+
+A campaign consists of independent work items: making a run, repeating or shrinking a failed run, or
+running the canary.  Each finished item yields a record; if an item is performed twice, the first
+record counts.  When a campaign is resumed, the items without a record are performed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Final, Protocol
+
+import msgspec
+
+from hearsay.campaign.groups import Group, grouped, to_run_again, to_shrink
+from hearsay.campaign.records import (
+    CampaignDirectory,
+    CampaignRecord,
+    Findings,
+    InUse,
+    Ran,
+    Record,
+    read_campaign,
+    undone,
+)
+from hearsay.campaign.spec import NO_CANARY, Spec, tasks_of
+from hearsay.campaign.summary import Ending, is_finished
+from hearsay.campaign.task import Task
+from hearsay.campaign.work import Item, Run, RunAgain, Shrink, Watch
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.runs.index import RunFilter, RunIndex
+from hearsay.runs.provenance import commit
+from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique
+from hearsay.wall_clock import RunClock, fresh_seed, utc_now
+
+KEPT_BACK: Final = 1 / 3
+"""At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
+
+
+class Workers(Protocol):
+    """A pool of processes that perform work items, on this machine or on many."""
+
+    @property
+    def count(self) -> int:
+        """Return the number of jobs (such as runs or shrinks) that can be executed in parallel."""
+
+    def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Record]]:
+        """Run the work items on the workers, and yield (item, result) as each one finishes.
+
+        ``items`` is consumed lazily, because earlier results may change which items remain.
+        """
+
+
+class CampaignWatcher(Protocol):
+    """A listener that is told about the progress of a campaign."""
+
+    def began(self, doing: str, total: int) -> None: ...
+
+    def saw(self, record: Record) -> None: ...
+
+
+def open_campaign(
+    store: Path, file: Path, spec: Spec, text: str, *, fresh: bool
+) -> tuple[CampaignDirectory, CampaignRecord]:
+    """Open an unfinished campaign if its file and the git commit are unchanged, or create one.
+
+    If ``fresh`` is set, always create a new one.
+
+    Raises:
+        EnvironmentFailure: The store cannot be written.
+    """
+    folder = store / CAMPAIGNS / spec.name
+    now, code = utc_now(), commit()
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        if not fresh and (found := _unfinished(folder, text, code)) is not None:
+            return found
+        directory = CampaignDirectory(make_unique(folder, now.strftime("%Y%m%dT%H%M%SZ")))
+    except OSError as error:
+        raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
+    record = CampaignRecord(
+        file=str(file),
+        text=text,
+        spec=spec,
+        first_fresh=fresh_seed(),
+        started=now.strftime("%Y-%m-%dT%H:%M:%SZ"),
+        commit=code,
+    )
+    directory.write(directory.record, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+    return directory, record
+
+
+class Conductor:
+    """Runs or resumes one campaign, until all its items are done or its time is up."""
+
+    def __init__(
+        self,
+        directory: CampaignDirectory,
+        record: CampaignRecord,
+        workers: Workers,
+        watcher: CampaignWatcher,
+    ) -> None:
+        """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
+        self.spec = record.spec
+        self.tasks = tasks_of(record.spec, record.first_fresh)
+        self.findings = directory.read_findings()
+        self._directory = directory
+        self._workers = workers
+        self._watcher = watcher
+        self._clock = RunClock()
+        self._before = self.findings.seconds / workers.count
+        self._skipped = False
+        self._slowest = {True: 0.0, False: 0.0}
+        """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
+        for ran in self.findings.ran.values():
+            self._time(ran)
+
+    @property
+    def seconds(self) -> float:
+        """Return how long the campaign has taken, including the time before it was resumed."""
+        return self._before + self._clock.now() / 1e9
+
+    def conduct(self) -> Ending:
+        """Run the canary, make the runs and examine the failures, as far as time allows.
+
+        Raises:
+            EnvironmentFailure: Records cannot be written, or no workers are left.
+        """
+        try:
+            self._do("canary", self._canary())
+            waiting = undone(self.tasks, self.findings)
+            self._do("runs", self._runs(waiting), len(waiting))
+            while items := self._to_look_into(grouped(self.findings)):
+                self._do("examining failures", self._in_time(items), len(items))
+        except KeyboardInterrupt:
+            return Ending.INTERRUPTED
+        return Ending.BUDGET_SPENT if self._skipped else Ending.COMPLETE
+
+    def groups(self) -> list[Group]:
+        return grouped(self.findings)
+
+    def _do(self, doing: str, items: Iterable[Item], total: int = 1) -> None:
+        self._watcher.began(doing, total)
+        for _, record in self._workers.spread(items):
+            if self.findings.add(record):
+                self._directory.append(record)
+                self._time(record)
+                self._watcher.saw(record)
+
+    def _time(self, record: Record) -> None:
+        """Update the duration of the slowest run, which is the estimate for the next one."""
+        if isinstance(record, Ran):
+            is_live = self.tasks[record.task].live
+            self._slowest[is_live] = max(self._slowest[is_live], record.seconds)
+
+    def _canary(self) -> list[Item]:
+        if self.spec.canary == NO_CANARY or self.findings.canary is not None:
+            return []
+        return [Watch(bug=self.spec.canary)]
+
+    def _runs(self, waiting: Iterable[Task]) -> Iterator[Item]:
+        """Yield a work item for each waiting run that still fits into the campaign's time.
+
+        Time is reserved for shrinking and repeating failures, and that reserve grows as failures
+        are found. So this is lazy: whether a run fits is decided only when a worker is free.
+        """
+        for task in waiting:
+            if self._fits(self._expected(Run(task=task)) + self._kept_back()):
+                yield Run(task=task)
+            else:
+                self._skipped = True
+
+    def _to_look_into(self, groups: list[Group]) -> list[Item]:
+        tasks = {task.number: task for task in self.tasks}
+        items: list[Item] = [
+            RunAgain(task=tasks[ran.task], attempt=attempt)
+            for ran, attempt in to_run_again(groups, tasks, self.spec.budget.reruns)
+        ]
+        items += [
+            Shrink(task=tasks[ran.task], finding=ran.found[0], run=ran.run)
+            for ran in to_shrink(groups, self.spec.budget.groups)
+        ]
+        return list(self._in_time(items))
+
+    def _in_time(self, items: Iterable[Item]) -> Iterator[Item]:
+        """Yield items lazily, skipping those that no longer fit in the campaign's time limit."""
+        limit = self.spec.budget.seconds
+        for item in items:
+            if not self._fits(self._expected(item)):
+                self._skipped = True
+            elif isinstance(item, Shrink) and limit is not None:
+                yield msgspec.structs.replace(item, seconds=limit - self.seconds)
+            else:
+                yield item
+
+    def _fits(self, seconds: float) -> bool:
+        limit = self.spec.budget.seconds
+        return limit is None or self.seconds + seconds <= limit
+
+    def _kept_back(self) -> float:
+        """Return the seconds to reserve for shrinking and repeating the failures found so far."""
+        if self.spec.budget.seconds is None:
+            return 0.0
+        groups = [group for group in grouped(self._failures()) if group.proven]
+        needed = sum(
+            self.spec.budget.shrink_seconds
+            + self.spec.budget.reruns * self.tasks[group.first.task].expected_seconds
+            for group in groups[: self.spec.budget.groups]
+        )
+        return min(self.spec.budget.seconds * KEPT_BACK, needed / self._workers.count)
+
+    def _failures(self) -> Findings:
+        """Return the first hundred invalid runs: enough to estimate the number of causes."""
+        failing = {n: ran for n, ran in self.findings.ran.items() if ran.verdict == "invalid"}
+        return Findings(ran=dict(list(failing.items())[:100]))
+
+    def _expected(self, item: Item) -> float:
+        match item:
+            case Shrink():
+                return min(self.spec.budget.shrink_seconds, 5.0)
+            case Run(task=task) | RunAgain(task=task):
+                return max(task.expected_seconds, self._slowest[task.live])
+            case Watch():
+                return 0.0
+
+
+def sweep(store: Path, campaign: str, findings: Findings) -> int:
+    """Delete the stored runs of a campaign that ``findings`` does not mention; return how many.
+
+    These runs were interrupted, or are duplicates.  Call this only when no worker is running.
+    """
+    with closing(RunIndex(store)) as index:
+        index.refresh()
+        found = index.search(RunFilter(campaign=campaign))
+    orphans = [run.name for run in found if run.name not in findings.runs]
+    for name in orphans:
+        RunStore(store).forget(RunDirectory(store / name))
+    return len(orphans)
+
+
+def _unfinished(
+    folder: Path, text: str, code: str | None
+) -> tuple[CampaignDirectory, CampaignRecord] | None:
+    """Find the latest campaign in ``folder`` that can be resumed, or return ``None``.
+
+    It must be unfinished, have the file contents ``text`` and the git commit ``code``, and not be
+    in use by another process.
+    """
+    for path in sorted((path for path in folder.iterdir() if path.is_dir()), reverse=True):
+        try:
+            record = read_campaign(path)
+            if record.text == text and record.commit == code and not is_finished(path):
+                return CampaignDirectory(path), record
+        except (BadInput, InUse):
+            continue
+    return None

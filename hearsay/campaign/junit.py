@@ -1,0 +1,60 @@
+"""Write the results of a campaign as JUnit XML, with a test case for each task, for CI systems."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+from xml.etree import ElementTree as ET
+
+from hearsay.campaign.records import UNHARMED, Findings, Ran
+from hearsay.campaign.task import Task
+from hearsay.report.wording import visible
+
+# XML cannot express most control characters, so all texts pass through ``visible``.
+_TAGS: Final = {"invalid": "failure", "inconclusive": "error", "environment": "error"}
+
+
+def junit(campaign: str, tasks: Sequence[Task], findings: Findings) -> bytes:
+    """Return the results of a campaign as the contents of a JUnit file.
+
+    Runs without a verdict are errors, so that nobody mistakes them for passed tests. Runs in
+    which no fault took effect count as skipped.
+    """
+    done = [findings.ran[task.number] for task in tasks if task.number in findings.ran]
+    suite = ET.Element(
+        "testsuite",
+        name=campaign,
+        tests=str(len(tasks)),
+        failures=str(sum(ran.verdict == "invalid" for ran in done)),
+        errors=str(sum(ran.verdict in {"inconclusive", "environment"} for ran in done)),
+        skipped=str(len(tasks) - sum(ran.verdict != UNHARMED for ran in done)),
+        time=f"{sum(ran.seconds for ran in done):.3f}",
+    )
+    for task in tasks:
+        suite.append(_case(task, findings.ran.get(task.number)))
+    root = ET.Element("testsuites", name="hearsay")
+    root.append(suite)
+    ET.indent(root)
+    written: bytes = ET.tostring(root, encoding="utf-8", xml_declaration=True)
+    return written + b"\n"
+
+
+def _case(task: Task, ran: Ran | None) -> ET.Element:
+    world = "live" if task.live else "simulated"
+    case = ET.Element(
+        "testcase",
+        classname=f"{world}.{task.given.get('workload', 'any')}",
+        name=visible(task.title),
+        time=f"{0.0 if ran is None else ran.seconds:.3f}",
+    )
+    if ran is None:
+        ET.SubElement(case, "skipped", message="the campaign ended before this run")
+    elif ran.verdict == UNHARMED:
+        ET.SubElement(case, "skipped", message=visible(ran.sentence))
+    elif ran.verdict in _TAGS:
+        kind = visible(ran.found[0] if ran.found else ran.verdict)
+        said = visible(ran.sentence)
+        problem = ET.SubElement(case, _TAGS[ran.verdict], type=kind, message=said)
+        run = visible(ran.run) or "not kept"
+        problem.text = f"{said}\nrun: {run}\nrepeat: {visible(task.command())}"
+    return case

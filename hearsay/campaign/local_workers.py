@@ -1,0 +1,29 @@
+"""Execute a campaign's jobs, such as runs, in processes on this machine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from hearsay.campaign.records import Record
+from hearsay.campaign.work import Item, WorkerSettings, failed, perform
+from hearsay.workers import Crew
+
+
+class LocalWorkers(Crew[Item, Record]):
+    """A pool of ``jobs`` worker processes.
+
+    A worker that dies or takes too long is replaced, and its item fails.
+
+    Leaving the context ends the workers and whatever they started.
+    """
+
+    def __init__(self, place: WorkerSettings, jobs: int, meanwhile: Callable[[], None]) -> None:
+        self.count = jobs
+        super().__init__(
+            partial(perform, place),
+            jobs,
+            lost=lambda item, why: failed(item, why, 0.0),
+            seconds_max=place.budget.task_seconds,
+            meanwhile=meanwhile,
+        )

@@ -1,0 +1,306 @@
+"""The records of a campaign on disk.  A crash loses only the items that were being performed.
+
+::
+
+    runs/campaigns/<name>/<UTC time>/
+      campaign.json     what is to be done; written first
+      records.jsonl     what was done: one record a line, synced before the next is written
+      summary.json  summary.html  junit.xml
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, Self, TypeAlias, assert_never
+
+import msgspec
+from msgspec import Struct
+
+from hearsay.campaign.spec import Spec
+from hearsay.campaign.task import Task
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.exit_codes import ExitCode
+from hearsay.files import read_json, replace_file, writing
+
+SCHEMA_VERSION: Final = 1
+
+UNHARMED: Final = "unharmed"
+"""The verdict of a run that passed every check, but in which no fault took effect.
+
+Such a run proves nothing, but chance makes a few in every large campaign. So they are counted
+apart, and only too many of them make the campaign inconclusive.
+"""
+
+
+class Ran(Struct, frozen=True, kw_only=True, tag=True):
+    """The result of a task.
+
+    Attributes:
+        verdict: "valid", "invalid", "inconclusive", ``UNHARMED``, or "environment" if it could not
+            be run.
+        sentence: The verdict as a sentence.
+        found: "checker: kind" for each kind of anomaly, in the order in which they appeared.
+        faults: The kinds of faults that were injected, each once, in alphabetical order.
+        run: The run's path relative to the run store, or empty if the run was not kept.
+        seconds: The time that the task took, including the checks.
+    """
+
+    task: int
+    verdict: str
+    sentence: str
+    found: tuple[str, ...]
+    faults: tuple[str, ...]
+    run: str
+    seconds: float
+
+    @property
+    def key(self) -> tuple[str, int, int]:
+        return "ran", self.task, 0
+
+    @property
+    def has_failed(self) -> bool:
+        return self.verdict not in {"valid", UNHARMED}
+
+
+class RanAgain(Struct, frozen=True, kw_only=True, tag=True):
+    """The result of repeating a campaign's failed run; ``attempt`` counts from 1."""
+
+    task: int
+    attempt: int
+    verdict: str
+    found: tuple[str, ...]
+    run: str
+    seconds: float
+
+    @property
+    def key(self) -> tuple[str, int, int]:
+        return "ran again", self.task, self.attempt
+
+
+class Shrunk(Struct, frozen=True, kw_only=True, tag=True):
+    """The result of shrinking a task that failed.
+
+    Attributes:
+        shape: The kinds of faults that the failure needs, in order of time.
+        story: The steps of the shrunk run in words.
+        run: The shrunk run's path relative to the run store, or empty.
+        problem: The reason why there is no shrunk run, or empty.
+    """
+
+    task: int
+    shape: tuple[str, ...]
+    story: tuple[str, ...]
+    run: str
+    problem: str
+    seconds: float
+
+    @property
+    def key(self) -> tuple[str, int, int]:
+        return "shrunk", self.task, 0
+
+
+class Canary(Struct, frozen=True, kw_only=True, tag=True):
+    """The result of running nodes with a known bug, to prove that the checkers notice it.
+
+    ``seed`` is the seed of the run that caught the bug, or ``None`` if no run did.
+    """
+
+    bug: str
+    seed: int | None
+    found: tuple[str, ...]
+    runs: int
+    seconds: float
+
+    @property
+    def key(self) -> tuple[str, int, int]:
+        return "canary", 0, 0
+
+
+Record: TypeAlias = Ran | RanAgain | Shrunk | Canary
+
+CODES: Final = {
+    "valid": ExitCode.VALID,
+    "invalid": ExitCode.INVALID,
+    "inconclusive": ExitCode.INCONCLUSIVE,
+    "environment": ExitCode.ENVIRONMENT,
+}
+
+
+class CampaignRecord(Struct, frozen=True, kw_only=True):
+    """The contents of ``campaign.json``.
+
+    ``text`` is the campaign file's content, and ``spec`` its parsed form. ``first_fresh`` is a
+    random seed, drawn once: wherever the file says ``seeds = {fresh = N}``, the N seeds count up
+    from it. ``spec`` and ``first_fresh`` determine all runs of the campaign.
+    """
+
+    schema_version: int = SCHEMA_VERSION
+    file: str
+    text: str
+    spec: Spec
+    first_fresh: int
+    started: str
+    commit: str | None
+
+
+@dataclass(slots=True)
+class Findings:
+    """A campaign's records, keyed by task number; of duplicate records, only the first is kept."""
+
+    ran: dict[int, Ran] = field(default_factory=dict)
+    again: dict[int, list[RanAgain]] = field(default_factory=dict)
+    shrunk: dict[int, Shrunk] = field(default_factory=dict)
+    canary: Canary | None = None
+    _known: set[tuple[str, int, int]] = field(default_factory=set)
+
+    def add(self, record: Record) -> bool:
+        """Add a job's result unless that job already has one; return whether it was added."""
+        if record.key in self._known:
+            return False
+        self._known.add(record.key)
+        match record:
+            case Ran():
+                self.ran[record.task] = record
+            case RanAgain():
+                self.again.setdefault(record.task, []).append(record)
+            case Shrunk():
+                self.shrunk[record.task] = record
+            case Canary():
+                self.canary = record
+            case _:
+                assert_never(record)
+        return True
+
+    @property
+    def runs(self) -> frozenset[str]:
+        """Return the names of all runs that the records refer to."""
+        named = [one.run for one in self.ran.values()]
+        named += [one.run for attempts in self.again.values() for one in attempts]
+        named += [one.run for one in self.shrunk.values()]
+        return frozenset(filter(None, named))
+
+    @property
+    def seconds(self) -> float:
+        """Return the seconds spent so far on runs, repetitions, shrinking and the canary."""
+        canary = [] if self.canary is None else [self.canary.seconds]
+        again = (one.seconds for attempts in self.again.values() for one in attempts)
+        ran = (one.seconds for one in self.ran.values())
+        return sum((*ran, *again, *(one.seconds for one in self.shrunk.values()), *canary))
+
+
+class CampaignDirectory:
+    """The files of one campaign, locked: only one process at a time can conduct it."""
+
+    def __init__(self, path: Path) -> None:
+        """Lock the existing directory ``path``.
+
+        Raises:
+            InUse: Another process conducts this campaign.
+            EnvironmentFailure: The directory cannot be opened.
+        """
+        self.path = path
+        try:
+            self._lock = os.open(path, os.O_RDONLY)
+        except OSError as error:
+            raise EnvironmentFailure(f"{path}: {error.strerror}") from error
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError as error:
+            os.close(self._lock)
+            raise InUse(f"{path}: another process is running this campaign") from error
+        self._records: int | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        if self._records is not None:
+            os.close(self._records)
+        os.close(self._lock)
+
+    @property
+    def name(self) -> str:
+        """Return the name by which runs refer to this campaign: "nightly/20261128T021700Z"."""
+        return f"{self.path.parent.name}/{self.path.name}"
+
+    @property
+    def record(self) -> Path:
+        return self.path / "campaign.json"
+
+    @property
+    def records(self) -> Path:
+        return self.path / "records.jsonl"
+
+    @property
+    def summary(self) -> Path:
+        return self.path / "summary.json"
+
+    @property
+    def page(self) -> Path:
+        return self.path / "summary.html"
+
+    @property
+    def junit(self) -> Path:
+        return self.path / "junit.xml"
+
+    def read_findings(self) -> Findings:
+        """Read all records.  If a crash left the last line incomplete, remove it from the file.
+
+        Raises:
+            BadInput: Another line is malformed, or the file is a link.
+        """
+        if self.records.is_symlink():
+            raise BadInput(f"{self.records}: is a link; use --fresh to start the campaign anew")
+        findings = Findings()
+        try:
+            data = self.records.read_bytes()
+        except FileNotFoundError:
+            return findings
+        whole = data.rfind(b"\n") + 1
+        if whole < len(data):
+            os.truncate(self.records, whole)
+        decoder = msgspec.json.Decoder(Record)
+        for number, line in enumerate(data[:whole].splitlines(), start=1):
+            try:
+                findings.add(decoder.decode(line))
+            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+                raise BadInput(f"{self.records}:{number}: {error}") from error
+        return findings
+
+    def append(self, record: Record) -> None:
+        """Write a record and sync it to disk; raise ``EnvironmentFailure`` if that fails."""
+        line = msgspec.json.encode(record) + b"\n"
+        with writing(self.records):
+            if self._records is None:
+                flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT
+                self._records = os.open(self.records, flags, 0o644)
+            written = os.write(self._records, line)
+            if written < len(line):
+                raise EnvironmentFailure(f"{self.records}: the disk is full")
+            os.fsync(self._records)
+
+    def write(self, path: Path, data: bytes) -> None:
+        """Write a file atomically; raise ``EnvironmentFailure`` if that fails."""
+        with writing(path):
+            replace_file(path, data)
+
+
+class InUse(EnvironmentFailure):
+    """Another process has the campaign open."""
+
+
+def read_campaign(path: Path) -> CampaignRecord:
+    """Read ``campaign.json``; raise ``BadInput`` if it is missing, malformed or too new."""
+    return read_json(path / "campaign.json", CampaignRecord, SCHEMA_VERSION)
+
+
+def undone(tasks: Iterable[Task], findings: Findings) -> list[Task]:
+    """Return the planned runs that have no result yet, in the order given."""
+    return [task for task in tasks if task.number not in findings.ran]

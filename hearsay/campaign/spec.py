@@ -1,0 +1,241 @@
+"""Read campaign files: ``campaigns/*.toml``.
+
+::
+
+    canary = "stale-read"            # a bug that must be caught, or no run counts as valid
+    keep = "failures"                # or "all" runs
+    unharmed_percent = 5             # at most this share of runs may have no fault that took effect
+
+    [budget]
+    seconds = 3600                   # for the whole campaign
+
+    [[matrix]]                       # every combination of the lists, with every seed
+    world = "live"
+    workloads = ["register", "append"]
+    faults = ["partition,kill", "none"]
+    nodes = [3, 5]
+    time = 30
+    seeds = "1..4"
+
+A matrix sets the options of ``hearsay run``, under the same names.  If it leaves an option unset, a
+simulated run draws the value from its seed.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator
+from itertools import product
+from pathlib import Path
+from typing import Any, Final, Literal, get_origin
+
+from msgspec import Struct, defstruct
+from msgspec.structs import replace
+
+from hearsay.campaign.task import Task
+from hearsay.errors import BadInput
+from hearsay.histories.misfit import Field
+from hearsay.limits import LIMITS, not_a_bug, seeds_of
+from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
+from hearsay.runs.resolve import read_options
+from hearsay.runs.toml_file import TomlFile
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.systems.file import with_defaults
+
+NO_CANARY: Final = "none"
+TASKS_MAX: Final = 1_000_000
+
+_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
+
+
+class Fresh(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The setting ``seeds = {fresh = N}``: use N new seeds each time the campaign is started.
+
+    A campaign that is resumed keeps its seeds.
+    """
+
+    fresh: int
+
+
+def _one_or_several(kind: Any) -> Any:
+    """Return the type of an option in a ``[[matrix]]`` table: one ``kind``, or a tuple of them.
+
+    Some options are lists already, of "NAME=VALUE" strings. Such a list counts as a single value,
+    and may also be written as one string or as a TOML table.
+    """
+    return kind | str | dict[str, Any] if get_origin(kind) is list else kind | tuple[kind, ...]
+
+
+_Options: Any = defstruct(
+    "_Options",
+    [
+        (name, _one_or_several(one.typed_as) | None, None)
+        for one in OPTIONS.values()
+        for name in one.spellings
+        if one.name != "seed"
+    ],
+    frozen=True,
+    kw_only=True,
+)
+"""A struct with a field for each run option except the seed; each holds one or several values."""
+
+
+class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  # type: ignore[call-arg, misc]
+    """A set of runs: one for each combination of the listed option values and each seed."""
+
+    world: Literal["live", "simulated"]
+    seeds: str | Fresh
+
+
+class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Limits on the time and the number of runs that a campaign may spend.
+
+    Attributes:
+        seconds: The time limit of the whole campaign: no run begins that would not end by then, and
+            some of the time is reserved for looking into failures. ``None`` means no limit.
+        task_seconds: The time limit of one run and its checks; a run that takes longer is killed.
+        check_seconds: The time limit of the checks of one run.
+        shrink_seconds: CPU time for shrinking one run from each group of similar failures.
+        groups: At most this many groups are shrunk.
+        reruns: The number of times that a failing live run is repeated, to see how often it fails.
+    """
+
+    seconds: float | None = None
+    task_seconds: float = 600.0
+    check_seconds: float = 120.0
+    shrink_seconds: float = 60.0
+    groups: int = 20
+    reruns: int = 3
+
+
+class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The contents of a campaign file.
+
+    Attributes:
+        name: The name of the campaign; by default that of the file.
+        canary: A bug of the zoo that must be caught, or "none".
+        keep: The runs that stay in the store: those that failed ("failures"), or "all".
+        unharmed_percent: The campaign is inconclusive if no fault took effect in more than this
+            share of its live runs, or of its simulated runs.
+    """
+
+    matrix: tuple[Matrix, ...]
+    name: str = ""
+    canary: str = "stale-read"
+    keep: Literal["failures", "all"] = "failures"
+    unharmed_percent: float = 5.0
+    budget: CampaignBudget = CampaignBudget()
+
+
+def read_spec(path: Path) -> tuple[Spec, str]:
+    """Read and validate a campaign file; return its parsed ``Spec`` and its raw text.
+
+    Raises:
+        BadInput: The file cannot be read or is wrong; the message names file, line and field.
+    """
+    file = TomlFile(path)
+    spec = file.decoded(Spec)
+    spec = spec if spec.name else replace(spec, name=path.stem)
+    for field, problem in _problems(spec):
+        raise file.wrong(field, problem)
+    for number, matrix in enumerate(spec.matrix):
+        try:
+            for given in combinations(matrix):
+                Task(number=0, live=matrix.world == "live", seed=0, given=dict(given)).check()
+        except BadInput as error:
+            option, _, problem = str(error).removeprefix("--").partition(": ")
+            names = {one.name: name for one, name, _ in _lists(matrix)}
+            raise file.wrong(("matrix", number, names.get(option, option)), problem) from error
+    return spec, file.text
+
+
+def tasks_of(spec: Spec, first_fresh: int) -> tuple[Task, ...]:
+    """Return all runs in the order in which to make them.
+
+    Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
+    interleaved, so that all unfinished sets get the same share of the time. Within a set, every
+    combination of options gets its first seed before any gets its second. So a campaign that runs
+    out of time has tried as many combinations as possible.
+
+    Args:
+        first_fresh: The first seed for a matrix that asks for fresh seeds, which differ from one
+            campaign to the next.
+    """
+    places: list[tuple[float, int, Task]] = []
+    for number, matrix in enumerate(spec.matrix):
+        seconds = 0.0
+        for seed, given in _plans(matrix, first_fresh):
+            task = Task(number=0, live=matrix.world == "live", seed=seed, given=dict(given))
+            places.append((seconds + task.expected_seconds / 2, number, task))
+            seconds += task.expected_seconds
+    places.sort(key=lambda place: place[:2])
+    return tuple(replace(task, number=number) for number, (_, _, task) in enumerate(places))
+
+
+def combinations(matrix: Matrix) -> list[GivenOptions]:
+    """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
+    lists = {name: values for _, name, values in _lists(matrix)}
+    typed = (dict(zip(lists, one, strict=True)) for one in product(*lists.values()))
+    return [read_options(with_defaults(one) if matrix.world == "live" else one) for one in typed]
+
+
+def _lists(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
+    """Yield (option, its name as written in the file, its values) for each option that is set."""
+    for option in OPTIONS.values():
+        for name in option.spellings:
+            if (value := getattr(matrix, name, None)) is not None:
+                yield option, name, value if isinstance(value, tuple) else (value,)
+
+
+def _plans(matrix: Matrix, first_fresh: int) -> list[tuple[int, GivenOptions]]:
+    seeds = _seeds(matrix.seeds, first_fresh)
+    return [(seed, given) for seed in seeds for given in combinations(matrix)]
+
+
+def _seeds(seeds: str | Fresh, first_fresh: int) -> range:
+    if isinstance(seeds, Fresh):
+        return range(first_fresh, first_fresh + seeds.fresh)
+    return seeds_of(seeds)
+
+
+def _problems(spec: Spec) -> Iterator[tuple[Field, str]]:
+    """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
+    if not _NAME.fullmatch(spec.name):
+        yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
+    if spec.canary != NO_CANARY and spec.canary not in CATALOGUE:
+        yield ("canary",), not_a_bug(spec.canary, CATALOGUE)
+    if not 0 <= spec.unharmed_percent < 100:
+        yield ("unharmed_percent",), f"{spec.unharmed_percent:g} must be at least 0 and below 100"
+    if not spec.matrix:
+        yield ("matrix",), "is missing, so there is nothing to run"
+    for name in CampaignBudget.__struct_fields__:
+        value = getattr(spec.budget, name)
+        if value is not None and value < (name in {"seconds", "task_seconds", "check_seconds"}):
+            yield ("budget", name), f"{value:g} is too small"
+        elif value and (
+            problem := LIMITS["seconds" if "second" in name else "runs"].problem(value)
+        ):
+            yield ("budget", name), problem
+    total = 0
+    for number, matrix in enumerate(spec.matrix):
+        place: Field = ("matrix", number)
+        for problem in _bad_seeds(matrix.seeds):
+            yield (*place, "seeds"), problem
+            return
+        total += len(_seeds(matrix.seeds, 0)) * math.prod(len(one) for _, _, one in _lists(matrix))
+        if total > TASKS_MAX:
+            yield (*place, "seeds"), f"brings the total to {total:,} runs, more than {TASKS_MAX:,}"
+
+
+def _bad_seeds(seeds: str | Fresh) -> Iterator[str]:
+    if isinstance(seeds, Fresh):
+        if seeds.fresh < 1:
+            yield f"'fresh' must be at least 1, not {seeds.fresh}"
+        elif seeds.fresh > TASKS_MAX:
+            yield f"'fresh' must be at most {TASKS_MAX:,}, not {seeds.fresh}"
+        return
+    try:
+        seeds_of(seeds)
+    except BadInput as error:
+        yield str(error)

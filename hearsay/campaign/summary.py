@@ -1,0 +1,304 @@
+"""Summarize a campaign: the contents of ``summary.json``, and the verdict of the whole."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from enum import Enum
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct, structs
+
+from hearsay.campaign.groups import Group
+from hearsay.campaign.records import CODES, UNHARMED, CampaignRecord, Findings, Ran
+from hearsay.campaign.spec import NO_CANARY
+from hearsay.campaign.task import Task
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode, worst
+from hearsay.files import read_json
+from hearsay.runs.options import RunOptions
+
+SCHEMA_VERSION: Final = 1
+MEMBERS_MAX: Final = 20
+"""At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
+
+STEPS_MAX: Final = 12
+"""List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
+
+VERDICTS: Final = (*CODES, UNHARMED)
+NOT_RUN: Final = "not run"
+
+
+class Ending(Enum):
+    COMPLETE = "complete"
+    BUDGET_SPENT = "budget spent"
+    INTERRUPTED = "interrupted"
+
+
+class FailedRun(Struct, frozen=True, kw_only=True):
+    """One failed run.  ``run`` is its path relative to the store, or "" if it was not kept."""
+
+    title: str
+    verdict: str
+    sentence: str
+    run: str
+    command: str
+
+
+class FailureGroup(Struct, frozen=True, kw_only=True):
+    """Failures with the same signature.
+
+    Attributes:
+        signature: The way in which they failed, in words.
+        finding: The checker and the kind of anomaly, as "checker: kind".
+        shape: The kinds of faults that are enough to reproduce the failure, in order of time;
+            ``None`` if that is unknown.
+        size: The number of failures; ``members`` lists some of them.
+        failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
+            same way ``failed_again`` times.
+        story: The first steps of the shrunk run.
+        shrunk_run: The shrunk run's path relative to the run store, or empty.
+        not_shrunk: The reason why there is no shrunk run, or empty.
+    """
+
+    signature: str
+    finding: str
+    verdict: str
+    shape: tuple[str, ...] | None
+    size: int
+    members: tuple[FailedRun, ...]
+    failed_again: int
+    run_again: int
+    story: tuple[str, ...]
+    shrunk_run: str
+    not_shrunk: str
+
+
+class CanarySummary(Struct, frozen=True, kw_only=True):
+    bug: str
+    caught: bool
+    found: tuple[str, ...]
+    runs: int
+
+
+class Cell(Struct, frozen=True, kw_only=True):
+    """One row of the summary table: the verdict counts of all runs that share these options.
+
+    The value "drawn" means that each run drew the option from its seed.
+    """
+
+    world: str
+    workload: str
+    faults: str
+    nodes: str
+    bug: str
+    counts: dict[str, int]
+
+
+class Summary(Struct, frozen=True, kw_only=True):
+    """The contents of ``summary.json``.
+
+    Attributes:
+        counts: The number of runs for each verdict.
+        unharmed_percent: The share of unharmed runs that the campaign file allows.
+    """
+
+    schema_version: int = SCHEMA_VERSION
+    campaign: str
+    file: str
+    commit: str | None
+    started: str
+    ended: str
+    seconds: float
+    ending: Ending
+    verdict: str
+    exit_code: int
+    tasks: int
+    counts: dict[str, int]
+    unharmed_percent: float = 0.0
+    canary: CanarySummary | None
+    groups: tuple[FailureGroup, ...]
+    table: tuple[Cell, ...]
+
+    @property
+    def done(self) -> int:
+        return sum(self.counts.values())
+
+    @property
+    def missed(self) -> tuple[str, ...]:
+        """Return "live" and/or "simulated" if such runs were planned, but not one was made."""
+        return _missed(self.table)
+
+    @property
+    def too_unharmed(self) -> tuple[str, ...]:
+        """Return "live" and/or "simulated" if no fault took effect in too many such runs."""
+        return _too_unharmed(self.table, self.unharmed_percent)
+
+
+def summarize(
+    campaign: str,
+    record: CampaignRecord,
+    tasks: Sequence[Task],
+    findings: Findings,
+    groups: Iterable[Group],
+    *,
+    ending: Ending,
+    ended: str,
+    seconds: float,
+) -> Summary:
+    """Return the summary of a campaign that has ended or was interrupted."""
+    canary = findings.canary
+    table = _table(tasks, findings)
+    code = _code(record, findings, ending, table)
+    return Summary(
+        campaign=campaign,
+        file=record.file,
+        commit=record.commit,
+        started=record.started,
+        ended=ended,
+        seconds=round(seconds, 1),
+        ending=ending,
+        verdict=_WORDS[code],
+        exit_code=code,
+        tasks=len(tasks),
+        counts=_counts(findings.ran.values()),
+        unharmed_percent=record.spec.unharmed_percent,
+        canary=None
+        if canary is None
+        else CanarySummary(
+            bug=canary.bug,
+            caught=canary.seed is not None,
+            found=canary.found,
+            runs=canary.runs,
+        ),
+        groups=tuple(_group(group, tasks) for group in groups),
+        table=table,
+    )
+
+
+def _code(
+    record: CampaignRecord, findings: Findings, ending: Ending, table: Sequence[Cell]
+) -> ExitCode:
+    """Return the exit code of the campaign: the worst code of all its runs.
+
+    A campaign is never valid if it was interrupted, or if the canary was not caught. Nor is it
+    valid if it made none of its planned live runs, or none of its planned simulated runs. Unharmed
+    runs count only if there are too many.
+    """
+    codes = [CODES[ran.verdict] for ran in findings.ran.values() if ran.verdict != UNHARMED]
+    too_unharmed = _too_unharmed(table, record.spec.unharmed_percent)
+    if ending is Ending.INTERRUPTED or _missed(table) or too_unharmed:
+        codes.append(ExitCode.INCONCLUSIVE)
+    if record.spec.canary != NO_CANARY:
+        canary = findings.canary
+        if canary is None or canary.seed is None:
+            codes.append(ExitCode.INCONCLUSIVE)
+    return worst(codes)
+
+
+def is_finished(path: Path) -> bool:
+    """Return whether the campaign in the directory ``path`` ended without an interruption."""
+    try:
+        return read_summary(path).ending is not Ending.INTERRUPTED
+    except BadInput:
+        return False
+
+
+def read_summary(path: Path) -> Summary:
+    """Read the summary in the directory ``path``; raise ``BadInput`` if there is no valid one."""
+    return read_json(path / "summary.json", Summary)
+
+
+_WORDS: Final = {code: word for word, code in CODES.items()}
+
+
+def _counts(ran: Iterable[Ran]) -> dict[str, int]:
+    counts = dict.fromkeys(VERDICTS, 0)
+    for one in ran:
+        counts[one.verdict] += 1
+    return counts
+
+
+def _group(group: Group, tasks: Sequence[Task]) -> FailureGroup:
+    shrunk = group.shrunk
+    if shrunk is None:
+        not_shrunk = "time ran out" if group.proven else "no violation was proven"
+    else:
+        not_shrunk = shrunk.problem
+    return FailureGroup(
+        signature=str(group.signature),
+        finding=group.finding,
+        verdict=group.first.verdict,
+        shape=group.signature.shape,
+        size=len(group.members),
+        members=tuple(_failure(ran, tasks[ran.task]) for ran in group.members[:MEMBERS_MAX]),
+        failed_again=group.failed_again,
+        run_again=len(group.again),
+        story=() if shrunk is None else _beginning_of(shrunk.story),
+        shrunk_run="" if shrunk is None else shrunk.run,
+        not_shrunk=not_shrunk,
+    )
+
+
+def _beginning_of(story: tuple[str, ...]) -> tuple[str, ...]:
+    if len(story) <= STEPS_MAX + 1:
+        return story
+    return (*story[:STEPS_MAX], f"... and {len(story) - STEPS_MAX:,} more steps")
+
+
+def _failure(ran: Ran, task: Task) -> FailedRun:
+    return FailedRun(
+        title=task.title,
+        verdict=ran.verdict,
+        sentence=ran.sentence,
+        run=ran.run,
+        command=task.command(),
+    )
+
+
+def _table(tasks: Sequence[Task], findings: Findings) -> tuple[Cell, ...]:
+    """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
+    cells: dict[tuple[str, ...], dict[str, int]] = {}
+    for task in tasks:
+        ran = findings.ran.get(task.number)
+        counts = cells.setdefault(_place(task), dict.fromkeys((*VERDICTS, NOT_RUN), 0))
+        counts[NOT_RUN if ran is None else ran.verdict] += 1
+    return tuple(
+        Cell(world=world, workload=workload, faults=faults, nodes=nodes, bug=bug, counts=counts)
+        for (world, workload, faults, nodes, bug), counts in sorted(cells.items())
+    )
+
+
+def _missed(table: Iterable[Cell]) -> tuple[str, ...]:
+    """Return the kinds of run ("live", "simulated") that were planned but not made at all."""
+    return tuple(world for world, made in _by_world(table).items() if not made.total())
+
+
+def _too_unharmed(table: Iterable[Cell], percent: float) -> tuple[str, ...]:
+    """Return the kinds of run of which more than ``percent`` were unharmed.
+
+    Each kind counts by itself; otherwise the many simulated runs would hide the few live ones.
+    """
+    worlds = _by_world(table).items()
+    return tuple(world for world, made in worlds if 100 * made[UNHARMED] > percent * made.total())
+
+
+def _by_world(table: Iterable[Cell]) -> dict[str, Counter[str]]:
+    """Count the verdicts of the live runs and of the simulated runs, as far as any were planned."""
+    made: dict[str, Counter[str]] = {}
+    for cell in table:
+        made.setdefault(cell.world, Counter()).update(cell.counts)
+        del made[cell.world][NOT_RUN]
+    return made
+
+
+def _place(task: Task) -> tuple[str, ...]:
+    world = "live" if task.live else "simulated"
+    chosen = task.given
+    if task.live:
+        chosen = structs.asdict(RunOptions(seed=task.seed, **task.given))
+    workload, nodes = (str(chosen.get(name) or "drawn") for name in ("workload", "nodes"))
+    faults = chosen.get("faults")
+    kinds = "drawn" if faults is None else ", ".join(faults) or "none"
+    return (world, workload, kinds, nodes, chosen.get("bug") or "")

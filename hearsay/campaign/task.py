@@ -1,0 +1,76 @@
+"""One run of a campaign, as a value that can be sent to any process."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Any, Final
+
+from msgspec import Struct
+
+from hearsay.driver.planning import live_options, plan_faults, scheduled
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import Plan
+from hearsay.runs.options import RunOptions, as_arguments, spelled
+from hearsay.systems.file import prepare
+
+LIVE_OVERHEAD_S: Final = 12.0
+"""Seconds that a live run takes in addition to its time under load: for starting, healing, the
+final reads and the checks."""
+
+SIMULATED_S: Final = 2.0
+
+
+class Task(Struct, frozen=True, kw_only=True):
+    """One run of a campaign.
+
+    Attributes:
+        number: Its place in the campaign, which identifies its result.
+        given: The options that are set (``hearsay.runs.options.GivenOptions``).
+    """
+
+    number: int
+    live: bool
+    seed: int
+    given: dict[str, Any]
+
+    @property
+    def title(self) -> str:
+        """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
+        world = "live" if self.live else "simulated"
+        workload = self.given.get("workload") or ("register" if self.live else "any")
+        others = {name: value for name, value in self.given.items() if name != "workload"}
+        words = [f"{option.name}={text}" for option, text in spelled(others)]
+        return " ".join((world, workload, *words, f"seed={self.seed}"))
+
+    @property
+    def expected_seconds(self) -> float:
+        """Return a rough estimate of the run's duration, in seconds."""
+        if not self.live:
+            return SIMULATED_S
+        return scheduled(RunOptions(seed=self.seed, **self.given)).time_s + LIVE_OVERHEAD_S
+
+    def config(self) -> RunOptions:
+        """Return the options of a live run; raise ``BadInput`` if an option is wrong."""
+        assert self.live, self
+        return live_options(self.seed, self.given)
+
+    def plan(self) -> Plan:
+        """Return the plan of a simulated run; raise ``BadInput`` if an option is wrong."""
+        assert not self.live, self
+        return draw_plan(self.seed, self.given)
+
+    def command(self) -> str:
+        """Return the command line that makes this run outside the campaign."""
+        if self.live:
+            return self.config().command()
+        seeds = f"{self.seed}..{self.seed}"
+        words = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given))
+        return shlex.join(words)
+
+    def check(self) -> None:
+        """Raise ``BadInput`` if an option is wrong; the message names it."""
+        if not self.live:
+            self.plan()
+        else:
+            config = self.config()
+            prepare(config, plan_faults(config))

@@ -1,0 +1,307 @@
+"""Perform one campaign item in a worker process: a run, a rerun, a shrink, or the canary.
+
+An item may be performed more than once, perhaps on different machines.  Only its first result
+record counts; stored runs that no record refers to are deleted later.
+"""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Iterator
+from itertools import islice
+from pathlib import Path
+from typing import Final, TypeAlias, assert_never
+
+from msgspec import Struct
+
+from hearsay.campaign.records import UNHARMED, Canary, Ran, RanAgain, Record, Shrunk
+from hearsay.campaign.spec import CampaignBudget
+from hearsay.campaign.task import Task
+from hearsay.checker.base import Budget
+from hearsay.errors import EnvironmentFailure, HarnessError
+from hearsay.exit_codes import ExitCode, of_verdict
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.errors import HistoryError
+from hearsay.judged_run import JudgedRun, judged_live, judged_simulated
+from hearsay.judging.analysis import analyze
+from hearsay.lab.exploration.bug_hunt import anomalies, plan_of
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.shrinking.regression import Regression, pytest_file, shrunk, write_regression
+from hearsay.lab.simulated.files import write_run
+from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.report.from_run import store_verdict
+from hearsay.runs.provenance import record_of
+from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
+from hearsay.runs.verdict_file import sentence, word
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.wall_clock import RunClock, deadline_after, spent_after
+
+CANARY_RUNS_MAX: Final = 50
+SIMILAR_RUNS_MAX: Final = 10
+"""To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
+
+
+class WorkerSettings(Struct, frozen=True, kw_only=True):
+    """The settings that every worker needs: where to store runs, and its time limits.
+
+    Attributes:
+        store: The run store, a directory that all workers see under this path.
+        keep: "all" to keep every run in the store, or "failures" to keep only runs that
+            failed.
+    """
+
+    store: str
+    campaign: str
+    keep: str
+    budget: CampaignBudget
+
+
+class Run(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: make and judge the run that ``task`` describes."""
+
+    task: Task
+
+
+class RunAgain(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: repeat a failed run, to see whether it fails again."""
+
+    task: Task
+    attempt: int
+
+
+class Shrink(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: shrink a failed run, keeping the anomaly named ``finding``.
+
+    ``run`` is the name of the failed run in the store.  ``seconds`` is the time that the campaign
+    has left, or ``None`` if it has no limit.
+    """
+
+    task: Task
+    finding: str
+    run: str
+    seconds: float | None = None
+
+
+class Watch(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: run the canary (a known bug) until a checker notices it."""
+
+    bug: str
+
+
+Item: TypeAlias = Run | RunAgain | Shrink | Watch
+
+
+def perform(place: WorkerSettings, item: Item) -> Record:
+    """Do one job of a campaign (a run, rerun, shrink or canary), and return its result.
+
+    An error during the job becomes part of the result.
+
+    Raises:
+        EnvironmentFailure: This worker cannot find the campaign in the run store.
+    """
+    if not (_store(place).root / CAMPAIGNS / place.campaign / "campaign.json").is_file():
+        raise EnvironmentFailure(
+            f"{place.store}: this worker cannot find the store of the campaign; on every machine"
+            " it must have the same path"
+        )
+    clock = RunClock()
+    try:
+        match item:
+            case Run(task=task):
+                return _ran(place, task, clock)
+            case RunAgain(task=task):
+                return _ran_again(item, _do(place, task), clock)
+            case Shrink():
+                return _shrink(place, item, clock)
+            case Watch(bug=bug):
+                return _watch(place, bug, clock)
+            case _:
+                assert_never(item)
+    except (HarnessError, HistoryError, OSError) as error:
+        return failed(item, f"{error}", _seconds(clock))
+    except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
+        return failed(item, _crash(error), _seconds(clock))
+
+
+def failed(item: Item, problem: str, seconds: float) -> Record:
+    """Return the record of an item that could not be performed; ``problem`` says why."""
+    match item:
+        case Run(task=task):
+            return Ran(
+                task=task.number,
+                verdict="environment",
+                sentence=f"The environment failed: {problem}",
+                found=(),
+                faults=(),
+                run="",
+                seconds=seconds,
+            )
+        case RunAgain(task=task, attempt=attempt):
+            return RanAgain(
+                task=task.number,
+                attempt=attempt,
+                verdict="environment",
+                found=(),
+                run="",
+                seconds=seconds,
+            )
+        case Shrink(task=task):
+            return Shrunk(
+                task=task.number, shape=(), story=(), run="", problem=problem, seconds=seconds
+            )
+        case Watch(bug=bug):
+            return Canary(bug=bug, seed=None, found=(), runs=0, seconds=seconds)
+        case _:
+            assert_never(item)
+
+
+def _crash(error: Exception) -> str:
+    """Describe a bug in Hearsay, with the line at which it raised ``error``."""
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    where = f"{Path(frame.filename).name}:{frame.lineno}"
+    return f"a bug in Hearsay: {type(error).__name__}: {error} ({where})"
+
+
+def _do(place: WorkerSettings, task: Task) -> JudgedRun:
+    seconds, keep = place.budget.check_seconds, place.keep == "all"
+    if task.live:
+        return judged_live(
+            _store(place),
+            task.config(),
+            check_seconds=seconds,
+            keep_valid=keep,
+            campaign=place.campaign,
+        )
+    return judged_simulated(
+        _store(place),
+        simulate(task.plan()),
+        task.command(),
+        check_seconds=seconds,
+        keep_valid=keep,
+        campaign=place.campaign,
+    )
+
+
+def _word(done: JudgedRun) -> str:
+    """Return the verdict in a word; a checker that crashed is Hearsay's own failure."""
+    return "environment" if of_verdict(done.verdict) is ExitCode.ENVIRONMENT else word(done.verdict)
+
+
+def _ran(place: WorkerSettings, task: Task, clock: RunClock) -> Ran:
+    done = _do(place, task)
+    run = done.run
+    if done.is_unharmed and run is not None and place.keep != "all":
+        _store(place).forget(run)
+        run = None
+    return Ran(
+        task=task.number,
+        verdict=UNHARMED if done.is_unharmed else _word(done),
+        sentence=sentence(done.verdict),
+        found=anomalies(dict(done.verdicts)),
+        faults=done.faults,
+        run=_name(run),
+        seconds=_seconds(clock),
+    )
+
+
+def _ran_again(item: RunAgain, done: JudgedRun, clock: RunClock) -> RanAgain:
+    return RanAgain(
+        task=item.task.number,
+        attempt=item.attempt,
+        verdict=_word(done),
+        found=anomalies(dict(done.verdicts)),
+        run=_name(done.run),
+        seconds=_seconds(clock),
+    )
+
+
+# --- shrinking -------------------------------------------------------------------------
+
+
+def _shrink(place: WorkerSettings, item: Shrink, clock: RunClock) -> Record:
+    spent = spent_after(place.budget.shrink_seconds)
+    is_late = deadline_after(item.seconds) if item.seconds is not None else lambda: False
+    plans = _plan_from_live_run(place, item) if item.task.live else iter((item.task.plan(),))
+    plan = next((plan for plan in plans if _fails_so(place, item, plan)), None)
+    if plan is None:
+        why = (
+            f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
+            if item.task.live
+            else "the run did not fail in the same way when repeated, so it is not deterministic"
+        )
+        return failed(item, why, _seconds(clock))
+    regression = shrunk(plan, lambda: _judging(place), lambda: spent() or is_late())
+    if regression is None:
+        return failed(item, "no smaller run was found in time", _seconds(clock))
+    run = _store_shrunk(place, item, regression)
+    return Shrunk(
+        task=item.task.number,
+        shape=_shape(regression),
+        story=regression.story,
+        run=_name(run),
+        problem="",
+        seconds=_seconds(clock),
+    )
+
+
+def _plan_from_live_run(place: WorkerSettings, item: Shrink) -> Iterator[Plan]:
+    """Return up to ``SIMILAR_RUNS_MAX`` simulation plans like the live run ``item.run``."""
+    run = RunDirectory(Path(place.store) / item.run)
+    return islice(worlds(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
+
+
+def _fails_so(place: WorkerSettings, item: Shrink, plan: Plan) -> bool:
+    return item.finding in anomalies(simulate(plan).verdicts(_judging(place)))
+
+
+def _shape(regression: Regression) -> tuple[str, ...]:
+    events = simulate(regression.plan).events
+    return tuple(event.kind for event in events if isinstance(event, FaultBegan))
+
+
+def _store_shrunk(place: WorkerSettings, item: Shrink, regression: Regression) -> RunDirectory:
+    """Store the shrunk run together with its regression test."""
+    store, plan = _store(place), regression.plan
+    record = record_of(
+        regression.config,
+        f"hearsay shrink {item.run.rpartition('/')[2]}",
+        (),
+        0,
+        world=regression.world,
+        script=plan.script,
+        campaign=place.campaign,
+    )
+    run = write_run(store, record, simulate(plan))
+    write_regression(run.shrunk, regression)
+    run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
+    store_verdict(store, run, analyze(run, _judging(place)))
+    return run
+
+
+# --- the canary ------------------------------------------------------------------------
+
+
+def _watch(place: WorkerSettings, bug: str, clock: RunClock) -> Canary:
+    found: tuple[str, ...] = ()
+    for seed in range(CANARY_RUNS_MAX):
+        plan = plan_of(seed, CATALOGUE[bug], guided=True)
+        found = anomalies(simulate(plan).verdicts(_judging(place)))
+        if found:
+            return Canary(bug=bug, seed=seed, found=found, runs=seed + 1, seconds=_seconds(clock))
+    return Canary(bug=bug, seed=None, found=(), runs=CANARY_RUNS_MAX, seconds=_seconds(clock))
+
+
+def _seconds(clock: RunClock) -> float:
+    return round(clock.now() / 1e9, 3)
+
+
+def _store(place: WorkerSettings) -> RunStore:
+    return RunStore(Path(place.store))
+
+
+def _name(run: RunDirectory | None) -> str:
+    return "" if run is None else f"{run.path.parent.name}/{run.path.name}"
+
+
+def _judging(place: WorkerSettings) -> Budget:
+    return Budget(deadline=deadline_after(place.budget.check_seconds))

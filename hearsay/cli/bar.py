@@ -1,0 +1,39 @@
+"""The progress bar that ``hearsay.cli.waiting`` shows."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+
+from hearsay.cli.terminal import Terminal
+from hearsay.cli.waiting import EXPLAINING
+from hearsay.histories.formats.source import sources_of
+
+
+class ProgressBar:
+    """A bar that shows how much of a file was read, and then pulses while the file is judged."""
+
+    def __init__(self, path: Path) -> None:
+        self.progress = Progress(
+            TextColumn("{task.description}", markup=False),
+            BarColumn(),
+            TimeElapsedColumn(),
+            console=Terminal(stderr=True),
+            transient=True,
+        )
+        size = sum(source.size() for source in sources_of(path))
+        self._task = self.progress.add_task(f"reading {path.name}", total=size)
+
+    def read(self, size: int) -> None:
+        """Advance the bar by ``size`` bytes."""
+        self.progress.advance(self._task, size)
+
+    def judging(self, operations: int) -> None:
+        """Replace the progress bar by a pulsing one, since the time for judging is unknown."""
+        self.progress.update(self._task, visible=False)
+        self._task = self.progress.add_task(f"judging {operations:,} operations", total=None)
+
+    def explaining(self) -> None:
+        """Say the verdict while the bar goes on pulsing."""
+        self.progress.update(self._task, description=EXPLAINING)

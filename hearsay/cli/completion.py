@@ -1,0 +1,84 @@
+"""Shell tab completion for option values, such as ``hearsay run --workload reg<Tab>``.
+
+Each function takes the prefix typed so far and returns the matching names, often with descriptions.
+Imports are inside the functions, so that ``--help`` answers immediately.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Final
+
+import typer
+
+Completions = list[str] | list[tuple[str, str]]
+
+
+def complete_run(context: typer.Context, incomplete: str) -> Completions:
+    """Return matching run names: "latest" and "latest-failed", then stored runs, newest first."""
+    from hearsay.runs.store import LATEST, LATEST_FAILED, RunStore
+
+    runs = RunStore(Path(context.params.get("store") or "runs")).runs()
+    names = [LATEST, LATEST_FAILED, *reversed([run.path.name for run in runs])]
+    return [name for name in names if name.startswith(incomplete)]
+
+
+def complete_workload(incomplete: str) -> Completions:
+    from hearsay.workloads.catalogue import WORKLOADS, about
+
+    return _beginning_with(incomplete, {name: about(name) for name in WORKLOADS}.items())
+
+
+def one_of(table: str) -> Callable[[str], Completions]:
+    """Return a completer for the names in ``table``, a "MODULE:NAME" relative to ``hearsay``.
+
+    Pass the collection that also validates the option, so that the two cannot disagree.
+    """
+
+    def complete(incomplete: str) -> Completions:
+        return [name for name in resolve_name(f"hearsay.{table}") if name.startswith(incomplete)]
+
+    return complete
+
+
+def complete_faults(incomplete: str) -> Completions:
+    """Return completions of a comma-separated list: "kill,par" gives "kill,partition"."""
+    from hearsay.nemesis.kinds import FAULT_KINDS
+
+    before, comma, last = incomplete.rpartition(",")
+    kinds = ((name, kind.summary) for name, kind in FAULT_KINDS.items())
+    return [(f"{before}{comma}{name}", said) for name, said in _beginning_with(last, kinds)]
+
+
+def complete_bug(incomplete: str) -> Completions:
+    from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+
+    return _beginning_with(incomplete, ((name, bug.summary) for name, bug in CATALOGUE.items()))
+
+
+def complete_system(incomplete: str) -> Completions:
+    """Return the databases that Hearsay knows, and the Python files in the current directory."""
+    from hearsay.systems.file import bundled
+
+    names = [*bundled(), *sorted(path.name for path in Path().glob("*.py"))]
+    return [name for name in names if name.startswith(incomplete)]
+
+
+def _beginning_with(incomplete: str, said: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    return [
+        (name, text.strip().splitlines()[0]) for name, text in said if name.startswith(incomplete)
+    ]
+
+
+OF_OPTIONS: Final[Mapping[str, Callable[..., Completions]]] = {
+    "workload": complete_workload,
+    "faults": complete_faults,
+    "bug": complete_bug,
+    "system": complete_system,
+    "reads": one_of("runs.resolve:READS"),
+    "condition": one_of("judging.question:CONDITIONS"),
+    "consistency-model": one_of("checker.consistency_models:IMPLIES"),
+}
+"""The functions that complete the values of a run's options, by the name of the option."""

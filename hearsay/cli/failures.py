@@ -1,0 +1,54 @@
+"""Turn an exception that ended a command into one line of text and an exit code."""
+
+from __future__ import annotations
+
+import errno
+import tempfile
+import traceback
+
+from hearsay.errors import HarnessError
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.errors import HistoryError, UnwritableHistory
+
+
+def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
+    """Return the line to print to stderr, or "" for nothing, and the exit code for ``error``."""
+    text = ": ".join(line.strip() for line in str(error).splitlines())
+    match error:
+        case HarnessError():
+            return f"hearsay: {text}", error.exit_code
+        case UnwritableHistory():
+            return f"hearsay: {text}", ExitCode.ENVIRONMENT
+        case HistoryError():
+            return f"hearsay: {text}", ExitCode.BAD_INPUT
+        case SystemExit(__context__=BrokenPipeError()):  # Raised by Typer: our output was closed.
+            return "", ExitCode.ENVIRONMENT
+        case MemoryError():
+            return (
+                "hearsay: out of memory; a shorter run or history needs less",
+                ExitCode.ENVIRONMENT,
+            )
+        case OSError(errno=errno.ENOSPC):
+            line = "hearsay: no space left on the disk; 'hearsay runs --prune' deletes old runs"
+            return line, ExitCode.ENVIRONMENT
+        case OSError():
+            line = f"hearsay: the environment failed: {text}; see {_keep_traceback(error)}"
+            return line, ExitCode.ENVIRONMENT
+        case _:
+            problem = f"{type(error).__name__}: {text}" if text else type(error).__name__
+            line = f"hearsay: a bug in Hearsay, so there is no verdict: {problem}"
+            line += f"; please report it, and attach the traceback: {_keep_traceback(error)}"
+            return line, ExitCode.ENVIRONMENT
+
+
+def _keep_traceback(error: BaseException) -> str:
+    """Write the traceback to a temporary file; return its path, or the traceback if that fails."""
+    lines = "".join(traceback.format_exception(error))
+    try:
+        with tempfile.NamedTemporaryFile(
+            "w", prefix="hearsay-", suffix=".txt", delete=False, encoding="utf-8"
+        ) as file:
+            file.write(lines)
+    except OSError:
+        return lines
+    return file.name

@@ -1,0 +1,410 @@
+"""Commands that judge or show recorded runs and histories."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from hearsay.cli.completion import (
+    complete_bug,
+    complete_faults,
+    complete_system,
+    complete_workload,
+    one_of,
+)
+from hearsay.cli.options import (
+    EPILOG,
+    STORE,
+    AroundOption,
+    BeginOption,
+    CheckJobsOption,
+    ConditionOption,
+    ConsistencyOption,
+    DrawOption,
+    EndOption,
+    FormatOption,
+    InitialOption,
+    JsonOption,
+    KeepOption,
+    LinearizableKeysOption,
+    ModelOption,
+    OptionsOption,
+    PruneOption,
+    RenameOption,
+    ReportOption,
+    RunArgument,
+    SecondsOption,
+    SequentialKeysOption,
+    StalenessOption,
+    StoreOption,
+    TargetArgument,
+    TimeUnitOption,
+    UnderOption,
+    WithinOption,
+    WorkloadOption,
+)
+
+app = typer.Typer(rich_markup_mode=None)
+
+
+@app.command(
+    "explain",
+    help="Explain why a run or a history file is invalid.",
+)
+@app.command(help="Check a history file, or judge a stored run again.", epilog=EPILOG)
+def check(
+    context: typer.Context,
+    target: TargetArgument = "latest",
+    model: ModelOption = None,
+    initial: InitialOption = None,
+    file_format: FormatOption = None,
+    time_unit: TimeUnitOption = None,
+    condition: ConditionOption = None,
+    staleness_max: StalenessOption = None,
+    jobs: CheckJobsOption = 1,
+    workload: WorkloadOption = None,
+    option: OptionsOption = None,
+    rename: RenameOption = None,
+    consistency_model: ConsistencyOption = None,
+    sequential_keys: SequentialKeysOption = False,
+    linearizable_keys: LinearizableKeysOption = False,
+    draw: DrawOption = None,
+    report: ReportOption = False,
+    seconds: SecondsOption = 300.0,
+    json: JsonOption = False,
+    store: StoreOption = STORE,
+) -> None:
+    """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
+    from hearsay.cli.inspecting.check import FileOptions, check_target
+    from hearsay.judging.question import CheckOptions, renamed_by
+
+    explains = context.info_name == "explain"
+    options = FileOptions(
+        asked=CheckOptions(
+            model=model,
+            workload=workload,
+            options=tuple(option or ()),
+            initial=initial,
+            condition=condition,
+            staleness_max_seconds=staleness_max,
+            jobs=jobs,
+            consistency_models=tuple(consistency_model or ()),
+            sequential_keys=sequential_keys,
+            linearizable_keys=linearizable_keys,
+        ),
+        format=file_format,
+        time_unit=time_unit,
+        renamed=renamed_by(rename or ()),
+        draw=draw,
+        report=shlex.join(("hearsay", *sys.argv[1:])) if report else "",
+        explain="" if explains else shlex.join(("hearsay", "explain", *sys.argv[2:])),
+        typed=_typed(context),
+    )
+    judge = check_target
+    if explains:
+        from hearsay.cli.inspecting.show import explain_target
+
+        judge = explain_target
+    raise typer.Exit(judge(target, options, seconds, store, as_json=json))
+
+
+def _typed(context: typer.Context) -> tuple[str, ...]:
+    """Return the options that the user typed, even if the typed value equals the default."""
+    return tuple(
+        parameter.opts[0]
+        for parameter in context.command.params
+        if parameter.param_type_name == "option"
+        and (source := context.get_parameter_source(parameter.name or "")) is not None
+        and source.name == "COMMANDLINE"
+    )
+
+
+@app.command()
+def show(run: RunArgument = "latest", json: JsonOption = False, store: StoreOption = STORE) -> None:
+    """Show the command, faults, statistics and verdict of a run."""
+    from hearsay.cli.inspecting.show import show_run
+
+    raise typer.Exit(show_run(run, store, as_json=json))
+
+
+@app.command()
+def history(
+    target: TargetArgument = "latest",
+    key: Annotated[list[str] | None, typer.Option(help="Show only operations on this key.")] = None,
+    process: Annotated[
+        list[int] | None, typer.Option(help="Show only operations of this process.")
+    ] = None,
+    f: Annotated[
+        list[str] | None,
+        typer.Option("--f", help="Show only operations with this function: read, write ..."),
+    ] = None,
+    outcome: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Show only operations with this outcome: ok, failed or unknown.",
+            autocompletion=one_of("cli.inspecting.history:OUTCOMES"),
+        ),
+    ] = None,
+    around: AroundOption = None,
+    within: WithinOption = 100.0,
+    begin: BeginOption = None,
+    end: EndOption = None,
+    first: Annotated[int | None, typer.Option(help="Show at most this many operations.")] = None,
+    json: JsonOption = False,
+    store: StoreOption = STORE,
+) -> None:
+    """List the operations of a run or a history file.
+
+    The options select operations. An option that is given several times accepts any of its values.
+    """
+    from hearsay.cli.inspecting.history import HistoryOptions, show_history
+
+    wanted = HistoryOptions(
+        keys=tuple(key or ()),
+        processes=tuple(process or ()),
+        functions=tuple(f or ()),
+        outcomes=tuple(outcome or ()),
+        around=around,
+        within_ms=within,
+        begin_s=begin,
+        end_s=end,
+        first=first,
+    )
+    raise typer.Exit(show_history(target, wanted, store, as_json=json))
+
+
+@app.command()
+def log(
+    run: RunArgument = "latest",
+    around: AroundOption = None,
+    within: WithinOption = 100.0,
+    begin: BeginOption = None,
+    end: EndOption = None,
+    who: Annotated[
+        list[str] | None, typer.Option(help="Show only this node or process, such as n0 or p4.")
+    ] = None,
+    only: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Show only this kind of line: operations, faults, run (other events of the run), "
+            "trace (the nodes' traces) or log (the nodes' log files).",
+            autocompletion=one_of("runs.log:SOURCES"),
+        ),
+    ] = None,
+    json: JsonOption = False,
+    store: StoreOption = STORE,
+) -> None:
+    """Show everything that a run recorded, in order of time.
+
+    This includes operations, faults, and the traces and logs of the nodes.
+    """
+    from hearsay.cli.inspecting.log import LogSelection, show_log
+
+    wanted = LogSelection(
+        around=around,
+        within_ms=within,
+        begin_s=begin,
+        end_s=end,
+        who=tuple(who or ()),
+        sources=tuple(only or ()),
+    )
+    raise typer.Exit(show_log(run, wanted, store, as_json=json))
+
+
+@app.command()
+def export(
+    target: TargetArgument = "latest",
+    to: Annotated[
+        str,
+        typer.Option(
+            help="Format to write: perfetto, edn (Jepsen's), shiviz, csv, parquet or dot.",
+            autocompletion=one_of("cli.inspecting.export:FORMATS"),
+        ),
+    ] = "perfetto",
+    out: Annotated[
+        str | None,
+        typer.Option(
+            help="File to write, or '-' for standard output; default: named after the run."
+        ),
+    ] = None,
+    store: StoreOption = STORE,
+) -> None:
+    """Convert a run or a history file for another tool."""
+    from hearsay.cli.inspecting.export import export_target
+
+    raise typer.Exit(export_target(target, to, out, store))
+
+
+@app.command()
+def workloads(
+    name: Annotated[
+        str | None, typer.Argument(help="Workload to describe.", autocompletion=complete_workload)
+    ] = None,
+    json: JsonOption = False,
+) -> None:
+    """List the workloads, or describe one of them.
+
+    The description says which bugs the workload finds, which it misses, and what its options are.
+    """
+    from hearsay.cli.inspecting.catalogues import show_workloads
+
+    raise typer.Exit(show_workloads(name, as_json=json))
+
+
+@app.command()
+def faults(
+    name: Annotated[
+        str | None, typer.Argument(help="Kind to describe.", autocompletion=complete_faults)
+    ] = None,
+    json: JsonOption = False,
+) -> None:
+    """List the kinds of faults, or describe one of them.
+
+    The list says which systems support each kind.
+    """
+    from hearsay.cli.inspecting.catalogues import show_faults
+
+    raise typer.Exit(show_faults(name, as_json=json))
+
+
+@app.command()
+def systems(
+    name: Annotated[
+        str | None, typer.Argument(help="System to describe.", autocompletion=complete_system)
+    ] = None,
+    copy: Annotated[
+        Path | None,
+        typer.Option(
+            help="Copy the system's file to this path, so that you can change it.", metavar="FILE"
+        ),
+    ] = None,
+    json: JsonOption = False,
+) -> None:
+    """List the databases that Hearsay knows, or describe one.
+
+    'hearsay run --system NAME' tests one.
+    """
+    from hearsay.cli.inspecting.systems import copy_system, show_systems
+
+    if copy is not None:
+        raise typer.Exit(copy_system(name, copy))
+    raise typer.Exit(show_systems(name, as_json=json))
+
+
+@app.command()
+def init(
+    file: Annotated[Path, typer.Argument(help="File to write.")] = Path("my_system.py"),
+) -> None:
+    """Write a starter file for your own system."""
+    from hearsay.cli.inspecting.systems import write_start
+
+    raise typer.Exit(write_start(file))
+
+
+VerdictFilter = Annotated[
+    str | None,
+    typer.Option(
+        help="List only runs with this verdict: valid, invalid, inconclusive, 'not judged' or "
+        "unreadable.",
+        autocompletion=one_of("runs.index:WORDS"),
+    ),
+]
+WorkloadFilter = Annotated[
+    str | None,
+    typer.Option(help="List only runs of this workload.", autocompletion=complete_workload),
+]
+FaultFilter = Annotated[
+    str | None,
+    typer.Option(
+        help="List only runs with this kind of fault, or 'none'.",
+        autocompletion=complete_faults,
+    ),
+]
+BugFilter = Annotated[
+    str | None,
+    typer.Option(
+        help="List only runs with this deliberate bug; 'any' means some bug, 'none' no bug.",
+        autocompletion=complete_bug,
+    ),
+]
+
+
+@app.command()
+def runs(
+    verdict: VerdictFilter = None,
+    workload: WorkloadFilter = None,
+    fault: FaultFilter = None,
+    bug: BugFilter = None,
+    since: Annotated[
+        str | None,
+        typer.Option(
+            help="List only runs that began at this time or later. Give a UTC time (2026-11-28, "
+            "2026-11-28T10:15) or an age (12h, 7d)."
+        ),
+    ] = None,
+    until: Annotated[
+        str | None,
+        typer.Option(
+            help="List only runs that began at this time or earlier; same format as --since."
+        ),
+    ] = None,
+    campaign: Annotated[
+        str | None,
+        typer.Option(help="List only runs of this campaign, such as nightly/20261128T021700Z."),
+    ] = None,
+    text: Annotated[
+        str | None,
+        typer.Option(help="List only runs with this text in name, verdict, anomalies or campaign."),
+    ] = None,
+    limit: Annotated[
+        int, typer.Option(help="List at most this many runs, the latest ones; 0: all.")
+    ] = 0,
+    rebuild: Annotated[
+        bool, typer.Option("--rebuild", help="Rebuild the index of runs from their directories.")
+    ] = False,
+    prune: PruneOption = False,
+    keep: KeepOption = None,
+    under: UnderOption = None,
+    json: JsonOption = False,
+    store: StoreOption = STORE,
+) -> None:
+    """List the stored runs, oldest first, or delete old ones.
+
+    The options select runs; without options all are selected.
+    """
+    from hearsay.cli.inspecting.runs import RunsOptions, list_runs
+
+    chosen = RunsOptions(
+        verdict=verdict,
+        workload=workload,
+        fault=fault,
+        bug=bug,
+        since=since,
+        until=until,
+        campaign=campaign,
+        text=text,
+        limit=limit,
+        rebuild=rebuild,
+        prune=prune,
+        keep=keep,
+        under_gib=under,
+    )
+    raise typer.Exit(list_runs(chosen, store, as_json=json))
+
+
+@app.command()
+def serve(
+    port: Annotated[int, typer.Option(help="Port on 127.0.0.1; 0: any free port.")] = 8080,
+    store: StoreOption = STORE,
+) -> None:
+    """Show all runs in the browser, on this machine only.
+
+    You can search and compare runs, open reports, logs and traces, and watch a run in progress.
+    """
+    from hearsay.cli.inspecting.serve import serve_store
+
+    raise typer.Exit(serve_store(store, port))

@@ -1,0 +1,145 @@
+"""``hearsay export``: convert a run or a history file for another tool."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from typing import Final, TextIO, TypeAlias
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Invalid, combine
+from hearsay.cli.inspecting.source import LoadedHistory, form_of, read_source
+from hearsay.cli.inspecting.target import history_file
+from hearsay.cli.terminal import print_error
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.export.dot import dot
+from hearsay.export.perfetto import perfetto
+from hearsay.export.shiviz import shiviz
+from hearsay.export.table import write_csv, write_parquet
+from hearsay.files import writing
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.formats.exported import export
+from hearsay.histories.quantities import counted
+from hearsay.judging.analysis import analyze
+from hearsay.limits import not_one_of
+from hearsay.report.from_run import communication
+from hearsay.runs.verdict_file import read_verdicts
+from hearsay.wall_clock import deadline_after
+
+CHECK_SECONDS: Final = 60.0
+"""The time limit for the check that precedes an export to ShiViz.
+
+The export includes only some messages, and needs the check to pick those sent near a violation.
+"""
+
+STANDARD_OUTPUT: Final = "-"
+
+Write: TypeAlias = Callable[[TextIO, Path], None]
+"""A function that writes an export to an open text file or, for binary formats, to its path."""
+Prepare: TypeAlias = Callable[[LoadedHistory], Write]
+"""A function that validates and converts a history, and returns the ``Write`` for it.
+
+It runs before the output file is created, so an error leaves no file behind.
+"""
+
+
+def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCode:
+    """Write a run or history file (``target``) in the format ``to``; print the output's path."""
+    if to not in FORMATS:
+        is_file = history_file(target, store) is not None
+        known = [name for name in FORMATS if not (is_file and name in OF_RUNS)]
+        raise BadInput(f"--to: {not_one_of(to, known)}")
+    suffix, prepare = FORMATS[to]
+    if out == STANDARD_OUTPUT and to == "parquet":
+        raise BadInput("--out: Parquet needs a file, not standard output")
+    source = read_source(target, store, with_traces=True)
+    write = prepare(source)
+    if out == STANDARD_OUTPUT:
+        write(sys.stdout, Path())
+        return ExitCode.VALID
+    path = Path(out if out is not None else f"{source.name}.{suffix}")
+    if out is None and (path.is_symlink() or (source.run is None and path.exists())):
+        raise BadInput(f"{path}: already exists; to overwrite it, name it with --out")
+    with writing(path), path.open("w", encoding="utf-8", newline="") as file:
+        write(file, path)
+    print(path)
+    return ExitCode.VALID
+
+
+def _text(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Prepare:
+    """Build the exporter for a text format; it writes each string from ``make``, then ``end``."""
+
+    def prepare(source: LoadedHistory) -> Write:
+        pieces = make(source)
+        return lambda file, _: file.writelines(f"{piece}{end}" for piece in pieces)
+
+    return prepare
+
+
+def _edn(source: LoadedHistory) -> Iterable[str]:
+    """Return the lines for Jepsen's tools, and say what the format cannot carry."""
+    opened = next((event for event in source.events[:1] if isinstance(event, Opened)), None)
+    lines, inexact = export(source.history, form_of(opened), source.events if opened else ())
+    fate = "is in the field :hearsay" if opened else "is lost"
+    if opened:
+        print_error(
+            "note: the run's options, and what happened to its nodes, are in entries with :f"
+            " :hearsay, which only Hearsay reads"
+        )
+    if inexact:
+        print_error(
+            f"note: Jepsen's fields cannot hold all of {counted(inexact, 'operation')}, such as a"
+            f" read of an absent key, or the value that a failed cas found; the rest {fate}"
+        )
+    if moved := sum(op.left_by is not None for op in source.history.ops):
+        print_error(
+            f"note: the export gives {counted(moved, 'call')} of unknown outcome a new process,"
+            " and so loses what the same client had done before"
+        )
+    if source.traces:
+        print_error("note: the nodes' traces are not exported, nor violations that only they show")
+    return lines
+
+
+def _csv(source: LoadedHistory) -> Write:
+    return lambda file, _: write_csv(source.history, file)
+
+
+def _parquet(source: LoadedHistory) -> Write:
+    return lambda _, path: write_parquet(source.history, path)
+
+
+def _dot(source: LoadedHistory) -> Iterable[str]:
+    if source.run is None or not source.run.verdict.exists():
+        raise BadInput(
+            f"--to dot: draws the evidence of a verdict, and {source.name} has no verdict"
+        )
+    verdict = combine(read_verdicts(source.run.verdict).values())
+    if not isinstance(verdict, Invalid):
+        raise BadInput(f"--to dot: {source.name} is not invalid, so there is no evidence to draw")
+    return dot(source.history, verdict.anomalies)
+
+
+def _shiviz(source: LoadedHistory) -> Iterable[str]:
+    if source.run is None:
+        raise BadInput(
+            f"--to shiviz: shows messages between nodes, so it needs a run; {source.name} is a file"
+        )
+    analysis = analyze(source.run, Budget(deadline=deadline_after(CHECK_SECONDS)))
+    return shiviz(communication(source.run, analysis).messages.arrows, analysis.traces)
+
+
+OF_RUNS: Final = ("shiviz", "dot")
+"""The formats that work only for runs, because they need traces or a verdict."""
+
+FORMATS: Final[Mapping[str, tuple[str, Prepare]]] = {
+    "perfetto": ("perfetto.json", _text(lambda it: perfetto(it.history, it.traces), end="")),
+    "edn": ("edn", _text(_edn)),
+    "shiviz": ("shiviz.log", _text(_shiviz)),
+    "csv": ("csv", _csv),
+    "parquet": ("parquet", _parquet),
+    "dot": ("dot", _text(_dot)),
+}
+"""Maps each format name to its file suffix and its ``Prepare`` function."""

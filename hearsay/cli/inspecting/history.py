@@ -1,0 +1,131 @@
+"""``hearsay history``: show the operations of a run or a file as a table."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from msgspec import to_builtins
+from rich.table import Table
+from rich.text import Text
+
+from hearsay.cli.inspecting.around import AROUND_FAILURE, part_around, require_interval
+from hearsay.cli.inspecting.source import read_source
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.call import Failed, Indeterminate, Ok, Txn
+from hearsay.histories.notation import (
+    clock_for,
+    describe_call,
+    describe_outcome,
+    event_number,
+)
+from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.quantities import counted
+from hearsay.limits import not_one_of, require_known
+from hearsay.report.wording import visible
+
+OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
+_JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
+COLOURS: Final = {Ok: "", Failed: "dim", Indeterminate: "yellow"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HistoryOptions:
+    """The options of ``hearsay history`` as typed; a filter that is unset matches everything."""
+
+    keys: tuple[str, ...] = ()
+    processes: tuple[int, ...] = ()
+    functions: tuple[str, ...] = ()
+    outcomes: tuple[str, ...] = ()
+    begin_s: float | None = None
+    end_s: float | None = None
+    around: str | None = None
+    within_ms: float = 100.0
+    first: int | None = None
+
+    @property
+    def is_everything(self) -> bool:
+        """Return whether no option narrows the selection."""
+        return self == HistoryOptions(within_ms=self.within_ms)
+
+    def accepts(self) -> Callable[[Op], bool]:
+        """Return a function that tells whether the options select an operation.
+
+        Raises:
+            BadInput: An outcome is not one of ``OUTCOMES``, or the interval is empty.
+        """
+        require_interval(self.begin_s, self.end_s)
+        outcomes = [_JEPSENS_OUTCOMES.get(outcome, outcome) for outcome in self.outcomes]
+        for outcome in outcomes:
+            if outcome not in OUTCOMES:
+                raise BadInput(f"--outcome: {not_one_of(outcome, OUTCOMES)}")
+        kinds = tuple(OUTCOMES[outcome] for outcome in outcomes)
+        begin = None if self.begin_s is None else self.begin_s * 1e9
+        end = None if self.end_s is None else self.end_s * 1e9
+        return lambda op: (
+            (not self.keys or not _keys(op).isdisjoint(self.keys))
+            and (not self.processes or op.process in self.processes)
+            and (not self.functions or op.call.__struct_config__.tag in self.functions)
+            and (not kinds or isinstance(op.outcome, kinds))
+            and (begin is None or op.completed >= begin)
+            and (end is None or op.invoked <= end)
+        )
+
+
+def show_history(target: str, wanted: HistoryOptions, store: Path, *, as_json: bool) -> ExitCode:
+    """Print the selected operations.  Return 0, because nothing is judged."""
+    accepts = wanted.accepts()
+    source = read_source(target, store)
+    history = source.history
+    require_known("--key", wanted.keys, (key for op in history.ops for key in _keys(op)))
+    require_known("--process", wanted.processes, (op.process for op in history.ops))
+    require_known(
+        "--f", wanted.functions, (str(op.call.__struct_config__.tag) for op in history.ops)
+    )
+    part = None
+    if wanted.around is not None or (wanted.is_everything and not as_json):
+        part = part_around(wanted.around, wanted.within_ms, source.run, history)
+    ops = [op for op in history.ops if accepts(op) and (part is None or part.shows(op))]
+    left_out = 0 if wanted.first is None else max(0, len(ops) - wanted.first)
+    shown = ops[: wanted.first]
+    if as_json:
+        for op in shown:
+            print(json.dumps(to_builtins(op)))
+        return ExitCode.VALID
+    console = Terminal()
+    if shown:
+        console.print(_table(shown, frozenset() if part is None else part.ops))
+    said = counted(len(shown), "operation") if shown or not history.ops else "No operation matches."
+    console.print(said + (f", {left_out:,} more" if left_out else ""))
+    if part is not None and wanted.around is None:
+        console.print(AROUND_FAILURE, style="dim")
+    return ExitCode.VALID
+
+
+def _keys(op: Op) -> frozenset[str]:
+    if isinstance(op.call, Txn):
+        return frozenset(step.key for step in op.call.micro)
+    return frozenset((op.call.key,))
+
+
+def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
+    clock = clock_for(ops)
+    table = Table("op", "process", "from", "to", "took ms", "call", "answer")
+    for op in ops:
+        is_open = op.completed == FOREVER
+        table.add_row(
+            str(op.index),
+            str(op.process),
+            clock(op.invoked),
+            "?" if is_open else clock(op.completed),
+            "" if is_open or clock is event_number else f"{(op.completed - op.invoked) / 1e6:.2f}",
+            Text(visible(describe_call(op.call))),
+            Text(visible(describe_outcome(op.call, op.outcome)), style=COLOURS[type(op.outcome)]),
+            style="bold reverse" if op.index in marked else "",
+        )
+    return table

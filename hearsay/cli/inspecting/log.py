@@ -1,0 +1,105 @@
+"""``hearsay log``: merge what all files of a run say about a time span, in order of time."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Final
+
+from rich.text import Text
+
+from hearsay.cli.inspecting.around import (
+    AROUND_FAILURE,
+    Part,
+    part_around,
+    require_interval,
+)
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
+from hearsay.histories.quantities import counted
+from hearsay.limits import not_one_of, require_known
+from hearsay.runs.log import SOURCES, LogLine, RunLog, read_run_log
+from hearsay.runs.store import RunStore
+
+COLOURS: Final = {"operations": "", "faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LogSelection:
+    """The options of ``hearsay log`` as typed; a filter that is unset matches everything."""
+
+    around: str | None
+    within_ms: float
+    begin_s: float | None
+    end_s: float | None
+    who: tuple[str, ...]
+    sources: tuple[str, ...]
+
+    @property
+    def is_everything(self) -> bool:
+        """Return whether no option narrows the selection."""
+        return not (
+            self.around or self.who or self.sources or (self.begin_s, self.end_s) != (None, None)
+        )
+
+    def check(self) -> None:
+        """Raise ``BadInput`` if an option is wrong; the message names the option."""
+        if self.around is not None and (self.begin_s, self.end_s) != (None, None):
+            raise BadInput(
+                "--around: cannot be combined with --from and --to;"
+                " use --within to set how many milliseconds to show before and after"
+            )
+        require_interval(self.begin_s, self.end_s)
+        for source in self.sources:
+            if source not in SOURCES:
+                raise BadInput(f"--only: {not_one_of(source, SOURCES)}")
+
+
+def show_log(name: str, wanted: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
+    """Print the selected lines of a run's log; the exit code is 0 whatever the run's verdict."""
+    wanted.check()
+    run = RunStore(store).find(name)
+    log = read_run_log(run)
+    require_known("--who", wanted.who, (line.who for line in log.lines if line.who))
+    part = None
+    if wanted.around is not None or (wanted.is_everything and not as_json):
+        history = history_of(read_journal(run.journal))
+        part = part_around(wanted.around, wanted.within_ms, run, history)
+    lines = list(_chosen(log, wanted, part))
+    if as_json:
+        for line in lines:
+            print(json.dumps(asdict(line)))
+        return ExitCode.VALID
+    console = Terminal()
+    for line in lines:
+        marked = part is not None and line.op in part.ops
+        text = f"{line.at / 1e9:12.6f} s  {line.source:10}  {line.who:6}  {line.text}"
+        console.print(Text(text, style="bold reverse" if marked else COLOURS[line.source]))
+    if not lines:
+        console.print("No line matches.")
+    for path, count in log.untimed.items():
+        console.print(
+            f"(left out: {counted(count, 'line')} of {path} with no timestamp)", style="dim"
+        )
+    if part is not None and wanted.around is None:
+        console.print(AROUND_FAILURE, style="dim")
+    return ExitCode.VALID
+
+
+def _chosen(log: RunLog, wanted: LogSelection, part: Part | None) -> Iterator[LogLine]:
+    begin = float("-inf") if wanted.begin_s is None else wanted.begin_s * 1e9
+    end = float("inf") if wanted.end_s is None else wanted.end_s * 1e9
+    if part is not None:
+        begin, end = part.begin, part.end
+    for line in log.lines:
+        if (
+            begin <= line.at <= end
+            and (not wanted.who or not line.who or line.who in wanted.who)
+            and (not wanted.sources or line.source in wanted.sources)
+        ):
+            yield line

@@ -1,0 +1,256 @@
+"""``hearsay runs``: list the runs in the store, or delete old ones."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+from rich.console import Console
+from rich.table import Table
+from rich.text import Text
+
+from hearsay.cli.terminal import Terminal
+from hearsay.cli.words import COLOURS
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.quantities import counted
+from hearsay.limits import not_a_bug, not_one_of, require_known
+from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.runs.index import NOT_JUDGED, UNREADABLE, WORDS, RunFilter, RunIndex, RunSummary
+from hearsay.runs.pruning import GIB, LARGE, MIB, prune
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.wall_clock import utc_now
+from hearsay.workloads.catalogue import WORKLOADS
+
+_AGO: Final = re.compile(r"(\d{1,9})([mhd])")
+_UNITS: Final = {"m": "minutes", "h": "hours", "d": "days"}
+_ISO: Final = "%Y-%m-%dT%H:%M:%SZ"
+
+KEEP: Final = 10
+"""``--prune`` spares this many of the latest runs, unless told otherwise."""
+
+_FAULTS_MAX: Final = 6
+"""A line of the table names at most this many kinds of faults; ``--json`` has all."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunsOptions:
+    """The options of ``hearsay runs`` as they were typed."""
+
+    verdict: str | None = None
+    workload: str | None = None
+    fault: str | None = None
+    bug: str | None = None
+    since: str | None = None
+    until: str | None = None
+    campaign: str | None = None
+    text: str | None = None
+    limit: int = 0
+    rebuild: bool = False
+    prune: bool = False
+    keep: int | None = None
+    under_gib: float | None = None
+
+    def filter(self) -> RunFilter:
+        """Return the filter that the options describe.
+
+        Raises:
+            BadInput: An option is wrong; the message names the option.
+        """
+        for name, value in (("keep", self.keep), ("under", self.under_gib)):
+            if value is not None and not self.prune:
+                raise BadInput(f"--{name}: works only with --prune")
+        if self.prune and self.limit:
+            raise BadInput(
+                "--limit: cannot be combined with --prune; use --keep N to keep the latest N runs"
+            )
+        if self.verdict is not None and self.verdict not in WORDS:
+            raise BadInput(f"--verdict: {not_one_of(self.verdict, WORDS)}")
+        return RunFilter(
+            verdict=self.verdict,
+            workload=self.workload,
+            fault=self.fault,
+            bug=self.bug,
+            since=None if self.since is None else moment("--since", self.since),
+            until=None if self.until is None else moment("--until", self.until),
+            campaign=self.campaign,
+            text=self.text,
+        )
+
+
+def moment(option: str, text: str) -> str:
+    """Return the time that ``text`` means, as a prefix of an ISO timestamp.
+
+    ``text`` is either such a prefix or a duration before now, such as "12h".
+
+    Raises:
+        BadInput: It is neither; the message names ``option``.
+    """
+    if ago := _AGO.fullmatch(text):
+        try:
+            return (utc_now() - timedelta(**{_UNITS[ago[2]]: int(ago[1])})).strftime(_ISO)
+        except OverflowError as error:
+            raise BadInput(f"{option}: {text!r} is too long ago") from error
+    if not _begins_a_time(text):
+        raise BadInput(
+            f"{option}: {text!r} is not a time such as 2026-11-28, 2026-11-28T10:15, 12h or 7d"
+        )
+    return text
+
+
+def _begins_a_time(text: str) -> bool:
+    whole = text + "0000-01-01T00:00:00Z"[len(text) :]
+    try:
+        datetime.strptime(whole, _ISO)  # noqa: DTZ007  Only to see if it parses.
+    except ValueError:
+        return False
+    return len(text) >= len("2026")
+
+
+def list_runs(chosen: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
+    """List the selected runs, oldest first; with ``--prune``, delete them instead.
+
+    Return 0, because nothing is judged.
+
+    Raises:
+        BadInput: An option is wrong, or there is no store.
+    """
+    which = chosen.filter()
+    if not store.is_dir():
+        raise BadInput(f"there is no store in {store}; 'hearsay run' makes one")
+    with closing(RunIndex(store)) as index:
+        if chosen.rebuild:
+            index.rebuild()
+        else:
+            index.refresh()
+        _require_names(which, index)
+        found = index.search(which, limit=chosen.limit or -1)[::-1]
+        hint = _hint(store, index.size())
+    if chosen.prune:
+        return _prune(chosen, which, store, as_json=as_json)
+    if as_json:
+        print(json.dumps([_plain(store, run) for run in found], indent=2))
+        return ExitCode.VALID
+    if found:
+        _print_table(found)
+    else:
+        print("No run matches." if which != RunFilter() else "There are no runs yet.")
+    if hint:
+        Terminal().print(hint, style="yellow")
+    return ExitCode.VALID
+
+
+def _require_names(which: RunFilter, index: RunIndex) -> None:
+    """Raise ``BadInput`` if a filter names an unknown workload, fault, bug or campaign.
+
+    A name counts as known if Hearsay defines it or a stored run uses it.
+    """
+    workload, fault, bug, campaign = which.workload, which.fault, which.bug, which.campaign
+    if workload and workload not in WORKLOADS and not index.count(RunFilter(workload=workload)):
+        raise BadInput(f"--workload: {not_one_of(workload, WORKLOADS)}")
+    if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
+        raise BadInput(f"--fault: {not_one_of(fault, FAULT_KINDS)}")
+    if bug and bug not in {*CATALOGUE, "none", "any"} and not index.count(RunFilter(bug=bug)):
+        raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
+    if campaign:
+        require_known("--campaign", [campaign], index.values("campaign"))
+
+
+def warn_if_large(store: Path, console: Console) -> None:
+    """Print how to delete runs, if they use a lot of disk space."""
+    with suppress(EnvironmentFailure), closing(RunIndex(store)) as index:
+        index.refresh()
+        if hint := _hint(store, index.size()):
+            console.print(hint, style="yellow")
+
+
+def _hint(store: Path, size: int) -> str:
+    if size < LARGE:
+        return ""
+    return f"The runs in {store} take {_room(size)}. 'hearsay runs --prune' deletes old ones."
+
+
+def _room(size: int) -> str:
+    return f"{size / GIB:,.1f} GiB" if size >= GIB else f"{size / MIB:,.1f} MiB"
+
+
+def _prune(chosen: RunsOptions, which: RunFilter, store: Path, *, as_json: bool) -> ExitCode:
+    deleted = prune(
+        store,
+        which,
+        keep=KEEP if chosen.keep is None else chosen.keep,
+        size_max=round((chosen.under_gib or 0) * GIB),
+    )
+    if as_json:
+        print(json.dumps([_plain(store, run) for run in deleted], indent=2))
+        return ExitCode.VALID
+    with closing(RunIndex(store)) as index:
+        index.refresh()  # If the disk was full, ``prune`` updated only an index in memory.
+        left, size = index.count(), index.size()
+        spared = Counter(run.verdict for run in index.search(which))
+    freed = sum(run.size for run in deleted)
+    print(
+        f"Deleted {counted(len(deleted), 'run')} ({_room(freed)}); "
+        f"{counted(left, 'run')} ({_room(size)}) remain."
+    )
+    for verdict in ("inconclusive", "invalid"):
+        if spared[verdict] and which.verdict is None:
+            print(
+                f"Kept {counted(spared[verdict], f'{verdict} run')}. To delete such runs, add"
+                f" --keep 0 --verdict {verdict}."
+            )
+    if spared[UNREADABLE]:
+        print(f"Kept {counted(spared[UNREADABLE], 'folder')} that Hearsay cannot read as runs.")
+    if spared[NOT_JUDGED]:
+        print(
+            f"Kept {counted(spared[NOT_JUDGED], 'run')} without a verdict. Such runs may still be"
+            " running, so --prune deletes them only after a day without changes."
+        )
+    return ExitCode.VALID
+
+
+def _print_table(found: Sequence[RunSummary]) -> None:
+    table = Table()
+    for name in ("run", "verdict"):
+        table.add_column(name, no_wrap=True)  # Users copy names, so they are never cut.
+    for name in ("nodes", "faults", "bug"):
+        table.add_column(name, overflow="fold")
+    for run in found:
+        table.add_row(
+            Text(run.title),
+            Text(run.verdict, style=COLOURS.get(run.verdict, "yellow")),
+            str(run.nodes),
+            Text(_faults(run.faults)),
+            Text(run.bug),
+        )
+    Terminal(soft_wrap=False).print(table)
+
+
+def _faults(kinds: Sequence[str]) -> str:
+    if len(kinds) > _FAULTS_MAX:
+        return f"{len(kinds)} kinds"
+    return ", ".join(kinds) or "none"
+
+
+def _plain(store: Path, run: RunSummary) -> dict[str, object]:
+    return {
+        "run": str((store / run.name).resolve()),
+        "started": run.started,
+        "seed": run.seed,
+        "workload": run.workload,
+        "nodes": run.nodes,
+        "faults": list(run.faults),
+        "bug": run.bug or None,
+        "simulated": run.simulated,
+        "campaign": run.campaign or None,
+        "verdict": None if run.verdict == NOT_JUDGED else run.verdict,
+        "sentence": run.sentence or None,
+        "found": list(run.found),
+    }

@@ -1,0 +1,66 @@
+"""Read the history that a command was given: a file, or a run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from hearsay.cli.inspecting.target import history_file
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Event, Opened
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.forms.any import AnyForm
+from hearsay.histories.formats.read import opening_of, read_history
+from hearsay.histories.history import History
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
+from hearsay.judging.question import NOTHING_ASKED, question_of
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.traces import read_traces
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LoadedHistory:
+    """A history and its origin; a plain file has no ``run`` and no ``traces``.
+
+    ``events`` is the journal, if the history has one.
+    """
+
+    name: str
+    history: History
+    events: Sequence[Event] = ()
+    run: RunDirectory | None = None
+    traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
+
+
+def form_of(opened: Opened | None) -> Form:
+    """Return the form of a run's workload; without a run that we know, one that guesses."""
+    if opened is None or not opened.workload:
+        return AnyForm()
+    try:
+        return question_of(NOTHING_ASKED, opened).form
+    except BadInput:
+        return AnyForm()
+
+
+def read_source(target: str, store: Path, *, with_traces: bool = False) -> LoadedHistory:
+    """Read ``target``: a history file if there is one of that name, else a run.
+
+    Raises:
+        BadInput: There is no such run, or its ``run.json`` is broken.
+        HistoryError: The file, the journal or a trace is malformed.
+    """
+    if (path := history_file(target, store)) is not None:
+        reading = read_history(path, form_of(opening_of(path)))
+        return LoadedHistory(name=path.stem, history=reading.history, events=reading.events)
+    run = RunStore(store).find(target)
+    journal = read_journal(run.journal)
+    return LoadedHistory(
+        name=run.path.name,
+        history=history_of(journal),
+        events=journal.events,
+        run=run,
+        traces=read_traces(run, run.read_record())[0] if with_traces else {},
+    )

@@ -1,0 +1,136 @@
+"""``hearsay systems`` and ``hearsay init``: show and copy the files that describe systems."""
+
+from __future__ import annotations
+
+import ast
+import json
+import shlex
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from hearsay.cli.inspecting.catalogues import print_columns
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.limits import not_one_of
+from hearsay.systems.file import bundled
+from hearsay.systems.user_code import BUNDLED
+
+
+@dataclass(frozen=True, slots=True)
+class About:
+    """The description of a bundled system, as read from its Python file.
+
+    Attributes:
+        name: The name for ``--system``.
+        text: The file's docstring.
+        options: The values that each option can have, the default first.
+    """
+
+    name: str
+    text: str
+    options: Mapping[str, tuple[str, ...]]
+
+    @property
+    def summary(self) -> str:
+        return self.text.partition("\n")[0]
+
+    @property
+    def settings(self) -> str:
+        return " ".join(f"{name}={'|'.join(values)}" for name, values in self.options.items())
+
+
+def about(name: str) -> About:
+    """Read the description of a system that comes with Hearsay.
+
+    The system's Python file is parsed, not imported, because the database's client library may not
+    be installed.
+
+    Raises:
+        BadInput: No system has that name.
+    """
+    if name not in bundled():
+        raise BadInput(not_one_of(name, bundled()))
+    tree = ast.parse(bundled()[name].read_text(encoding="utf-8"))
+    options = {
+        line.target.id: _values(line.annotation, line.value)
+        for kind in tree.body
+        if isinstance(kind, ast.ClassDef)
+        for line in kind.body
+        if isinstance(line, ast.AnnAssign) and isinstance(line.target, ast.Name) and line.value
+    }
+    return About(name, (ast.get_docstring(tree) or "").strip(), options)
+
+
+def _values(kind: ast.expr, default: ast.expr) -> tuple[str, ...]:
+    """Return an option's default, followed by the other values if its type is a ``Literal``."""
+    first = str(ast.literal_eval(default))
+    if not isinstance(kind, ast.Subscript):
+        return (first,)
+    values = map(str, ast.literal_eval(kind.slice))
+    return first, *(value for value in values if value != first)
+
+
+def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
+    """Print a line for each system that comes with Hearsay, or everything about one.
+
+    Raises:
+        BadInput: No system has that name.
+    """
+    known = [about(each) for each in ([name] if name else bundled())]
+    if as_json:
+        print(json.dumps([asdict(one) for one in known], indent=2))
+    elif name is None:
+        print_columns([(one.name, one.settings, one.summary) for one in known])
+    else:
+        print(known[0].text)
+        print("\nOptions (--set NAME=VALUE) with their values, the default first:\n")
+        print_columns(
+            [(option, ", ".join(known[0].options[option])) for option in known[0].options]
+        )
+        print()
+        if "hearsay run" not in known[0].text:
+            print(f"To test it:    hearsay run --system {name}")
+        print(f"To change it:  hearsay systems {name} --copy my_{name}.py")
+    return ExitCode.VALID
+
+
+def copy_system(name: str | None, to: Path) -> ExitCode:
+    """Copy the source file of the bundled system ``name`` to the path ``to``.
+
+    Raises:
+        BadInput: No system has that name, or there is such a file already.
+    """
+    if name is None:
+        raise BadInput(f"--copy: name the system to copy: {', '.join(bundled())}")
+    if name not in bundled():
+        raise BadInput(not_one_of(name, bundled()))
+    return _write(bundled()[name], to)
+
+
+def write_start(to: Path) -> ExitCode:
+    """Write a template for a user's own system to the file ``to``.
+
+    Raises:
+        BadInput: There is such a file already.
+    """
+    return _write(BUNDLED / "_start.py", to, " --nodes 1")
+
+
+def _write(source: Path, to: Path, options: str = "") -> ExitCode:
+    text = source.read_text(encoding="utf-8")
+    if to.suffix != ".py":
+        raise BadInput(f"{to}: the name of the file must end with .py")
+    if f"import {to.stem}\n" in text:
+        raise BadInput(
+            f"{to}: this name would shadow a package that the file imports; choose another"
+        )
+    try:
+        with to.open("x", encoding="utf-8") as file:
+            file.write(text)
+    except FileExistsError:
+        raise BadInput(f"{to} already exists, and is left as it is; choose another name") from None
+    except OSError as error:
+        raise BadInput(f"{to}: cannot write it: {error.strerror}") from error
+    print(f"Wrote {to}. To test it: hearsay run --system {shlex.quote(str(to))}{options}")
+    return ExitCode.VALID

@@ -1,0 +1,27 @@
+"""Distinguish history files from runs: commands take either as their target."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hearsay.errors import BadInput
+from hearsay.histories.formats.source import file_of
+
+
+def history_file(target: str, store: Path) -> Path | None:
+    """Return the history file that ``target`` names, or ``None`` to treat ``target`` as a run.
+
+    A directory counts as a run if it has a ``run.json``, or if the store has a run of that name.
+    For any other directory, the history file inside it is returned.
+
+    Raises:
+        BadInput: ``target`` has a file extension, but does not exist.
+        UnreadableHistory: The directory holds no history.
+    """
+    path = Path(target)
+    if path.is_file():
+        return path
+    is_run = any((place / "run.json").is_file() for place in (path, store / target))
+    if path.suffix and not path.exists() and not is_run:
+        raise BadInput(f"{target}: no such file")
+    return file_of(path) if path.is_dir() and not is_run else None

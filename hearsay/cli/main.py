@@ -1,0 +1,112 @@
+"""The entry point of ``hearsay``: it registers the subcommands, and sets the exit code.
+
+The ``commands`` modules declare options and help; the modules beside them do the work. Commands
+import what they need when they run, so that ``--help`` answers immediately.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from typing import Annotated, Final, NoReturn
+
+import typer
+
+from hearsay.cli.inspecting import commands as looking
+from hearsay.cli.numbers import CheckedCommand
+from hearsay.cli.running import commands as running
+from hearsay.garbage_collection import collect_seldom
+from hearsay.kernel_cache import use_kernel_cache
+from hearsay.lab.cli.cluster import commands as clusters
+
+USAGE: Final = 2
+INTERRUPTED: Final = 130
+"""The exit code after Ctrl-C, as in shells."""
+
+COMPLETING: Final = "_HEARSAY_COMPLETE"
+"""The environment variable that the shell sets when it asks for tab completions."""
+
+ENDING_MAX_S: Final = 3.0
+"""Seconds to wait at exit for threads and exit handlers that a user's code left behind."""
+
+app = typer.Typer(
+    name="hearsay",
+    no_args_is_help=True,
+    rich_markup_mode=None,
+    pretty_exceptions_enable=False,
+)
+for part, name in ((running.app, None), (looking.app, None), (clusters.app, "cluster")):
+    for command in part.registered_commands:
+        command.cls = CheckedCommand
+    app.add_typer(part, name=name)
+
+
+def _say_version(wanted: bool) -> None:
+    if wanted:
+        from importlib.metadata import version
+
+        typer.echo(f"hearsay {version('hearsay')}")
+        raise typer.Exit
+
+
+@app.callback()
+def _options(
+    *,
+    _version: Annotated[
+        bool,
+        typer.Option(
+            "--version", callback=_say_version, is_eager=True, help="Print the version and exit."
+        ),
+    ] = False,
+) -> None:
+    """Find consistency bugs in replicated systems.
+
+    Run a cluster, inject faults, record what clients saw, and check it.
+    """
+
+
+def main() -> None:
+    """Run a command and end the process with its exit code.
+
+    Every command ends here. Exit codes 0 and 1 mean "valid" and "invalid", so a crash or an
+    interruption must exit with another code.
+    """
+    # Our faults break connections all the time, so gRPC's messages about them are noise.
+    os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
+    use_kernel_cache()
+    collect_seldom()
+    if COMPLETING in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
+        app(prog_name="hearsay")  # Typer answers by itself, and exits.
+    try:
+        said = app(standalone_mode=False)
+    except KeyboardInterrupt:
+        _end(INTERRUPTED)
+    except BaseException as error:  # noqa: BLE001  Python's exit code 1 would mean "invalid".
+        if (show := getattr(error, "show", None)) is not None:  # Raised by Typer for wrong usage.
+            show()
+            _end(USAGE)
+        from hearsay.cli.failures import explain_failure
+        from hearsay.cli.terminal import print_error
+
+        line, code = explain_failure(error)
+        if line:
+            print_error(line)
+        _end(code)
+    _end(said or 0)
+
+
+def _end(code: int) -> NoReturn:
+    """End the process, even if a user's code has left threads that would keep it alive."""
+    try:
+        sys.stdout.flush()
+    except OSError:
+        # The verdict could not be printed, so the exit code must not say "valid".
+        from hearsay.exit_codes import ExitCode
+
+        code = code or ExitCode.ENVIRONMENT
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+    last_resort = threading.Timer(ENDING_MAX_S, os._exit, (code,))
+    last_resort.daemon = True
+    last_resort.start()
+    sys.exit(code)

@@ -1,0 +1,225 @@
+"""Options and arguments that several commands share."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from pathlib import Path
+from typing import Annotated, Any, TypeAlias
+
+import typer
+
+from hearsay.cli.completion import (
+    OF_OPTIONS,
+    complete_run,
+    complete_workload,
+    one_of,
+)
+from hearsay.runs.options import OPTIONS, RunOption
+
+EPILOG = "Exit codes: 0 valid, 1 invalid, 2 bad input, 3 inconclusive, 4 the environment failed."
+
+StoreOption = Annotated[Path, typer.Option(help="Directory that holds all runs.")]
+RunArgument = Annotated[
+    str,
+    typer.Argument(
+        help="Name or directory of a run, or 'latest' or 'latest-failed'.",
+        autocompletion=complete_run,
+    ),
+]
+TargetArgument = Annotated[
+    str,
+    typer.Argument(
+        help="History file, or name or directory of a run.",
+        metavar="FILE|RUN",
+        autocompletion=complete_run,
+    ),
+]
+ConditionOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Consistency condition to check: linearizable, sequential, regular, safe, "
+        "monotonic-reads or bounded-staleness.  [default: linearizable]",
+        autocompletion=OF_OPTIONS["condition"],
+    ),
+]
+JobsOption = Annotated[int, typer.Option(help="Number of processes; 0: one for each core.")]
+CheckJobsOption = Annotated[int, typer.Option(help="Largest number of keys to check in parallel.")]
+StalenessOption = Annotated[
+    float | None,
+    typer.Option(help="Seconds that a read may lag behind, with --condition bounded-staleness."),
+]
+ModelOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Kind of object that the file is about: cas-register, queue, set, mutex ...",
+        autocompletion=one_of("checker.models.catalogue:MODELS"),
+    ),
+]
+InitialOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="JSON|unknown",
+        help="Contents of the objects before the history began: one value for all, a map by key, "
+        "null if they were empty, or 'unknown' to accept whatever was read first.",
+    ),
+]
+RenameOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME=NAME",
+        help="Rename calls while reading the file: broadcast=add turns each broadcast into an "
+        "add. Can be given several times.",
+    ),
+]
+FormatOption = Annotated[
+    str | None,
+    typer.Option(
+        "--format",
+        help="Format of the file, such as journal, jepsen-edn or porcupine-log (docs/histories.md "
+        "lists all); detected by default.",
+        autocompletion=one_of("histories.formats.read:FORMATS"),
+    ),
+]
+TimeUnitOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Unit of the times in the file: s, ms, us or ns; guessed by default.",
+        autocompletion=one_of("histories.time_units:UNITS"),
+    ),
+]
+WorkloadOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Workload whose checkers judge the file: append, bank, set-full, kafka ... "
+        "('hearsay workloads' lists them; names of other tools, such as rw-register, work, too).",
+        autocompletion=complete_workload,
+    ),
+]
+ConsistencyOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        help="Consistency model that transactions must satisfy. Can be given several times. "
+        "[default: strict-serializable]",
+        autocompletion=OF_OPTIONS["consistency-model"],
+    ),
+]
+SequentialKeysOption = Annotated[
+    bool,
+    typer.Option("--sequential-keys", help="Assume that each register is sequentially consistent."),
+]
+LinearizableKeysOption = Annotated[
+    bool, typer.Option("--linearizable-keys", help="Assume that each register is linearizable.")
+]
+DrawOption = Annotated[
+    Path | None, typer.Option(help="Directory for a picture (SVG) of each dependency cycle.")
+]
+SecondsOption = Annotated[float, typer.Option(help="Stop checking after this many seconds.")]
+ReportOption = Annotated[
+    bool,
+    typer.Option("--report", help="Write a report (HTML) beside the history file."),
+]
+BeginOption = Annotated[
+    float | None,
+    typer.Option("--from", help="Start of the interval to show, in seconds since the run began."),
+]
+EndOption = Annotated[
+    float | None,
+    typer.Option("--to", help="End of the interval to show, in seconds since the run began."),
+]
+AroundOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="OP|failure",
+        help="Show only what happened around one operation (give its number) or around the run's "
+        "failure (give 'failure'). 'failure' is assumed if you give no filter at all.",
+    ),
+]
+WithinOption = Annotated[
+    float,
+    typer.Option(help="Milliseconds to show before and after the moment that --around selects."),
+]
+PruneOption = Annotated[
+    bool,
+    typer.Option(
+        "--prune",
+        help="Delete the selected runs instead of listing them. Runs in progress are kept. Failed "
+        "runs are kept unless --verdict selects them.",
+    ),
+]
+KeepOption = Annotated[
+    int | None,
+    typer.Option(
+        help="Number of runs that --prune keeps: the latest that match the filters. [default: 10]"
+    ),
+]
+UnderOption = Annotated[
+    float | None,
+    typer.Option(
+        metavar="GIB",
+        help="Stop pruning when all runs together take less than this many GiB of disk.",
+    ),
+]
+JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
+ExploreOption = Annotated[
+    str,
+    typer.Option(
+        help="Strategy that chooses the runs: random; coverage (varies earlier runs that reached "
+        "new states); pct (random priorities of messages).",
+        autocompletion=one_of("lab.exploration.explorers:EXPLORERS"),
+    ),
+]
+OptionsOption = Annotated[
+    list[str] | None,
+    typer.Option(metavar=OPTIONS["option"].metavar, help=OPTIONS["option"].help),
+]
+STORE = Path("runs")
+
+Command: TypeAlias = Callable[..., None]
+
+
+def takes_run_options(*, live: bool) -> Callable[[Command], Command]:
+    """Return a decorator that adds the run options to a command, as a dict in its first argument.
+
+    Args:
+        live: True if the command makes live runs. Only then do options have defaults: a simulated
+            run draws missing options from its seed. If false, ``--seed`` and the live-only options
+            are left out.
+    """
+
+    def wrap(command: Command) -> Command:
+        own = list(inspect.signature(command, eval_str=True).parameters.values())[1:]
+        shared = [
+            _parameter(option, live=live)
+            for option in OPTIONS.values()
+            if live or not (option.only_live or option.name == "seed")
+        ]
+
+        def called(**values: Any) -> None:
+            command({one.name: values.pop(one.name) for one in shared}, **values)
+
+        called.__name__, called.__doc__ = command.__name__, command.__doc__
+        called.__signature__ = inspect.Signature([*shared, *own])  # type: ignore[attr-defined]
+        return called
+
+    return wrap
+
+
+def _parameter(option: RunOption, *, live: bool) -> inspect.Parameter:
+    # Typer gets ``None`` as the default, so that we can tell whether the user gave the option.
+    described = option.help
+    if live and option.default:
+        described += f"  [default: {option.typed(option.default)}]"
+    kind = bool if option.type is bool else option.typed_as | None
+    shown = typer.Option(
+        f"--{option.name}",
+        help=described,
+        metavar=option.metavar,
+        autocompletion=OF_OPTIONS.get(option.name),
+    )
+    return inspect.Parameter(
+        option.identifier,
+        inspect.Parameter.KEYWORD_ONLY,
+        default=None,
+        annotation=Annotated[kind, shown],
+    )

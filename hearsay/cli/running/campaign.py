@@ -1,0 +1,276 @@
+"""``hearsay campaign``: make many runs, group their failures by cause, and write one page."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, Self, assert_never
+
+import msgspec
+from msgspec.structs import replace
+from rich.console import Console
+from rich.progress import (
+    BarColumn,
+    MofNCompleteColumn,
+    Progress,
+    TaskID,
+    TextColumn,
+    TimeElapsedColumn,
+)
+
+from hearsay.campaign.conduct import Conductor, open_campaign, sweep
+from hearsay.campaign.junit import junit
+from hearsay.campaign.local_workers import LocalWorkers
+from hearsay.campaign.records import (
+    UNHARMED,
+    CampaignDirectory,
+    CampaignRecord,
+    Canary,
+    Ran,
+    RanAgain,
+    Record,
+    Shrunk,
+)
+from hearsay.campaign.spec import read_spec
+from hearsay.campaign.summary import Ending, FailureGroup, Summary, summarize
+from hearsay.campaign.task import Task
+from hearsay.campaign.work import WorkerSettings
+from hearsay.cli.inspecting.runs import warn_if_large
+from hearsay.cli.interrupts import interrupted_once
+from hearsay.cli.terminal import Terminal, screen_width
+from hearsay.cli.words import COLOURS, SCREEN_ROWS, in_rows, rows_of
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.quantities import counted
+from hearsay.operating_system import cores
+from hearsay.wall_clock import utc_now
+from hearsay.web.campaign_page import page, sentence
+
+if TYPE_CHECKING:
+    from hearsay.campaign.dask_workers import DaskWorkers
+
+SHOWN_MAX: Final = 20
+"""At most this many failures are printed as they happen; the page has them all."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CampaignOptions:
+    """The options of ``hearsay campaign`` as they were typed."""
+
+    file: Path
+    jobs: int
+    scheduler: str | None
+    dask: bool
+    seconds: float | None
+    fresh: bool
+
+    def check(self) -> None:
+        """Raise ``BadInput`` if options contradict each other; the message names them."""
+        if self.scheduler is not None and self.dask:
+            raise BadInput("--scheduler and --dask: give only one of them")
+
+
+def run_campaign(chosen: CampaignOptions, store: Path) -> ExitCode:
+    """Run a campaign, or what is left of it, and return the worst exit code of all runs.
+
+    SIGINT and SIGTERM end it with a summary of what was done; the same command resumes it.
+    """
+    chosen.check()
+    spec, text = read_spec(chosen.file)
+    directory, record = open_campaign(store, chosen.file, spec, text, fresh=chosen.fresh)
+    if chosen.seconds is not None:
+        budget = replace(record.spec.budget, seconds=chosen.seconds)
+        record = replace(record, spec=replace(record.spec, budget=budget))
+    console = Terminal()
+    screen = _Screen(console)
+    place = WorkerSettings(
+        store=str(store.resolve()),
+        campaign=directory.name,
+        keep=record.spec.keep,
+        budget=record.spec.budget,
+    )
+    with directory, interrupted_once():
+        with _workers(chosen, place, screen.refresh) as workers:
+            conductor = Conductor(directory, record, workers, screen)
+            screen.show(conductor, directory)
+            with screen:
+                ending = conductor.conduct()
+        swept = sweep(store, directory.name, conductor.findings)
+        summary = _conclude(directory, record, conductor, ending)
+    if swept:
+        console.print(f"deleted {counted(swept, 'incomplete run')}", style="dim")
+    warn_if_large(store, console)
+    _say(console, summary, directory)
+    return ExitCode(summary.exit_code)
+
+
+def _workers(
+    chosen: CampaignOptions, place: WorkerSettings, meanwhile: Callable[[], None]
+) -> LocalWorkers | DaskWorkers:
+    jobs = chosen.jobs or cores()
+    if not chosen.dask and chosen.scheduler is None:
+        return LocalWorkers(place, jobs, meanwhile)
+    try:
+        from hearsay.campaign.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
+    except ImportError as error:
+        raise BadInput(
+            f"Dask is not installed ({error}); install it: pip install 'hearsay[dask]'"
+        ) from error
+    return DaskWorkers(place, chosen.scheduler, jobs, meanwhile)
+
+
+def _conclude(
+    directory: CampaignDirectory, record: CampaignRecord, conductor: Conductor, ending: Ending
+) -> Summary:
+    """Write the HTML page, the JUnit file and ``summary.json``; return the summary.
+
+    ``summary.json`` is written last, because a later start reads it to tell whether the campaign
+    has finished.
+    """
+    summary = summarize(
+        directory.name,
+        record,
+        conductor.tasks,
+        conductor.findings,
+        conductor.groups(),
+        ending=ending,
+        ended=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
+        seconds=conductor.seconds,
+    )
+    directory.write(directory.page, page(summary).encode("utf-8", "xmlcharrefreplace"))
+    cases = junit(directory.name, conductor.tasks, conductor.findings)
+    directory.write(directory.junit, cases)
+    plain = msgspec.json.format(msgspec.json.encode(summary), indent=2)
+    directory.write(directory.summary, plain + b"\n")
+    return summary
+
+
+class _Screen:
+    """The progress of a campaign: a bar on a terminal, else a line for each tenth of the runs.
+
+    The first failures are printed as they happen.
+    """
+
+    def __init__(self, console: Console) -> None:
+        self._console = console
+        self._bar = Progress(
+            TextColumn("{task.description}", markup=False),
+            BarColumn(),
+            MofNCompleteColumn(),
+            TextColumn("{task.fields[counts]}", markup=False),
+            TimeElapsedColumn(),
+            console=console,
+            transient=True,
+            # Workers are forked while the bar is shown, and a fork is unsafe if there are threads.
+            auto_refresh=False,
+            disable=not console.is_terminal,
+        )
+        self._task: TaskID | None = None
+        self._tasks: Sequence[Task] = ()
+        self._counts: Counter[str] = Counter()
+
+    def show(self, conductor: Conductor, directory: CampaignDirectory) -> None:
+        """Print the name and size of the campaign, and how much of it was done before."""
+        self._tasks = conductor.tasks
+        before = conductor.findings.ran
+        self._counts.update(ran.verdict for ran in before.values())
+        goes_on = f", {len(before):,} of them made before the interruption" if before else ""
+        self._console.print(
+            f"campaign {directory.name}: {counted(len(self._tasks), 'run')}{goes_on}"
+        )
+
+    def __enter__(self) -> Self:
+        self._bar.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._bar.stop()
+
+    def refresh(self) -> None:
+        self._bar.refresh()
+
+    def began(self, doing: str, total: int) -> None:
+        if self._task is not None:
+            self._bar.remove_task(self._task)
+        self._task = self._bar.add_task(doing, total=total, counts="")
+
+    def saw(self, record: Record) -> None:
+        match record:
+            case Ran():
+                self._counts[record.verdict] += 1
+                if record.has_failed:
+                    self._say_failure(record)
+            case Canary(seed=None, bug=bug):
+                said = f"the planted bug {bug} (the canary) was not caught"
+                self._console.print(said, style="bold yellow")
+            case Canary() | RanAgain() | Shrunk():
+                pass
+            case _:
+                assert_never(record)
+        said = ", ".join(f"{count:,} {verdict}" for verdict, count in self._counts.items())
+        if self._task is not None:
+            self._bar.update(self._task, advance=1, counts=said)
+        done, total = sum(self._counts.values()), len(self._tasks)
+        if self._console.is_terminal or not isinstance(record, Ran):
+            return
+        if done % max(1, total // 10) == 0:
+            self._console.print(f"{done:,} of {counted(total, 'run')}: {said}", style="dim")
+
+    def _say_failure(self, ran: Ran) -> None:
+        failing = self._counts.total() - self._counts["valid"] - self._counts[UNHARMED]
+        if failing > SHOWN_MAX:
+            return
+        self._console.print(
+            f"{self._tasks[ran.task].title}: {ran.sentence}",
+            style=COLOURS.get(ran.verdict, "magenta"),
+        )
+        if failing == SHOWN_MAX:
+            self._console.print("... the campaign's page will list further failures", style="dim")
+
+
+def _say(console: Console, summary: Summary, directory: CampaignDirectory) -> None:
+    counts = ", ".join(f"{count:,} {name}" for name, count in summary.counts.items() if count)
+    style = f"bold {COLOURS.get(summary.verdict, 'magenta')}"
+    last = [
+        (f"{summary.done:,} of {counted(summary.tasks, 'run')}: {counts or 'none'}", ""),
+        (f"{summary.verdict.capitalize()}: {sentence(summary)}", style),
+        *([] if summary.ending is Ending.COMPLETE else [(summary.ending.value, "yellow")]),
+        (f"page    {directory.page}", ""),
+    ]
+    groups = [_group_lines(group) for group in summary.groups]
+    if console.is_terminal:
+        width = screen_width(console)
+        groups = fitted(groups, width, SCREEN_ROWS - rows_of((line for line, _ in last), width))
+    for title, *lines in groups:
+        console.print(title, style="bold")
+        for line in lines:
+            console.print(line)
+    for line, colour in last:
+        console.print(line, style=colour)
+
+
+def _group_lines(group: FailureGroup) -> list[str]:
+    """Return the lines for a failure group: title, verdict, shrunk steps and repeat command."""
+    again = ""
+    if group.run_again:
+        again = f"; {group.failed_again} of {group.run_again} repeated runs failed in the same way"
+    first = group.members[0]
+    told = (first.sentence, *group.story, f"repeat  {first.command}")
+    return [f"{group.size:,} x {group.signature}{again}", *(f"    {line}" for line in told)]
+
+
+def fitted(groups: list[list[str]], width: int, rows_max: int) -> list[list[str]]:
+    """Cut ``groups`` (from ``_group_lines``) to fit in ``rows_max`` terminal rows.
+
+    First drop the lines that describe each group's shrunk run, then drop whole groups from the end.
+    """
+    short = [[title, in_rows(said, 2, width), command] for title, said, *_, command in groups]
+    shown, count = groups, len(groups)
+    while count >= 0 and rows_of(chain(*shown), width) > rows_max:
+        left_out = len(groups) - count
+        rest = [[f"... and {left_out:,} more; the page lists all"]] if left_out else []
+        shown, count = [*short[:count], *rest], count - 1
+    return shown

@@ -1,0 +1,71 @@
+"""``hearsay replay``: run a stored run again."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+from rich.console import Console
+
+from hearsay.checker.base import Budget
+from hearsay.cli.conclusion import conclude
+from hearsay.cli.running.run import run_one
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.judging.analysis import analyze
+from hearsay.lab.cli.simulate import CHECK_SECONDS
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run
+from hearsay.lab.simulated.files import write_run
+from hearsay.lab.simulated.run import Plan, fitting_schedule, read_plan, simulate
+from hearsay.runs.provenance import record_of
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.wall_clock import deadline_after
+
+
+def replay_run(name: str, store: Path, arguments: tuple[str, ...], *, simulated: bool) -> ExitCode:
+    """Repeat a run as a new run, judge it, and return its exit code.
+
+    A simulated run is repeated exactly, and the two journals are compared.  A live run is repeated
+    with the same calls and faults, but its timing differs.  If ``simulated`` is set, a live run is
+    instead approximated by a simulated one, which can then be repeated exactly.
+    """
+    console = Terminal()
+    runs = RunStore(store)
+    first = runs.find(name)
+    record = first.read_record()
+    if record.world is None and not simulated:
+        schedule = fitting_schedule(first, record.config)
+        return run_one(record.config, schedule, runs, arguments, console).code
+    if record.world is None:
+        command = shlex.join(("hearsay", "replay", first.path.name, "--simulated"))
+        plan = plan_from_live_run(first, record)
+        code, again = _simulated(plan, runs, command, arguments, console)
+        console.print(
+            f"This simulation only approximates the live run {first.path.name}."
+            f" 'hearsay replay {again.path.name}' repeats the simulation exactly."
+        )
+        return code
+    if simulated:
+        raise BadInput(
+            f"--simulated: {first.path} is already a simulated run; leave out the option"
+        )
+    code, again = _simulated(read_plan(first), runs, record.command, arguments, console)
+    if first.journal.read_bytes() == again.journal.read_bytes():
+        console.print(f"The journal is identical to that of {first.path.name}.")
+    else:
+        console.print(
+            f"The journal differs from that of {first.path.name}: the code has changed"
+            " since that run.",
+            style="yellow",
+        )
+    return code
+
+
+def _simulated(
+    plan: Plan, runs: RunStore, command: str, arguments: tuple[str, ...], console: Console
+) -> tuple[ExitCode, RunDirectory]:
+    record = record_of(plan.config, command, arguments, 0, world=plan.world, script=plan.script)
+    run = write_run(runs, record, simulate(plan))
+    analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
+    return conclude(runs, run, analysis, console), run

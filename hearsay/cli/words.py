@@ -1,0 +1,243 @@
+"""Turn verdicts and statistics into lines of text for the terminal."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from string import digits
+from typing import Final, NamedTuple, assert_never
+
+from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.faults import fates
+from hearsay.checker.reasons import Reason
+from hearsay.checker.verdict import (
+    SHOWN_MAX,
+    Anomaly,
+    Inconclusive,
+    Invalid,
+    Valid,
+    Verdict,
+    by_time,
+    combine,
+)
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.history import History
+from hearsay.histories.notation import clock_for, clock_for_times, describe_op, event_number
+from hearsay.histories.op import SECOND, Nanos
+from hearsay.histories.quantities import counted
+from hearsay.report.wording import shortened, visible
+
+COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
+FAULTS_MAX: Final = 10
+"""``fault_lines`` shows at most this many faults."""
+
+_REASONS_MAX: Final = 3
+_DETAILS_MAX: Final = 12
+_PROOF_MAX: Final = 40
+_EVIDENCE_MAX: Final = 12
+_EVIDENCE_FIRST: Final = 2
+_WIDTH_MAX: Final = 240
+
+SCREEN_ROWS: Final = 25
+"""The summary of a failed run is cut to fit in this many terminal rows."""
+
+
+class _Room(NamedTuple):
+    """Size limits for the summary of a violation.
+
+    Attributes:
+        sentence: The most terminal rows that one sentence may wrap to.
+        line: The most terminal rows that one item of the proof may wrap to.
+        lines: The most items of the proof to show.
+    """
+
+    sentence: int
+    line: int
+    lines: int
+
+
+_ROOMS: Final = (_Room(4, 3, 6), _Room(3, 2, 6), _Room(3, 2, 4), _Room(2, 1, 4), _Room(1, 1, 3))
+"""Size limits for a violation's summary, from loosest to tightest; ``_Room`` explains the numbers.
+
+``failure_lines`` tries them in turn until the summary fits on the screen.
+"""
+
+
+def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
+    """Yield a line for each of the commonest reasons for failed and for unknown outcomes."""
+    for outcome in ("failed", "unknown"):
+        alike = [reason for reason in reasons if reason.outcome == outcome]
+        for reason in alike[:_REASONS_MAX]:
+            yield f"  {reason.count:,} {outcome}: {shortened(reason.text, _WIDTH_MAX // 2)}"
+        if rest := sum(reason.count for reason in alike[_REASONS_MAX:]):
+            yield f"  {rest:,} {outcome} for other reasons"
+
+
+def fault_lines(events: Sequence[Event], shown_max: int = FAULTS_MAX) -> Iterator[str]:
+    """Yield a line for each planned fault that had no effect, with the reason."""
+    vain = [fault.story for fault in fates(events) if fault.effect is False]
+    yield from (f"  {shortened(story, _WIDTH_MAX)}" for story in vain[:shown_max])
+    if len(vain) > shown_max:
+        yield f"  ... and {counted(len(vain) - shown_max, 'more fault')} had no effect"
+
+
+def rows_of(lines: Iterable[str], width: int) -> int:
+    """Return how many rows ``lines`` take in a terminal that is ``width`` columns wide."""
+    return sum(math.ceil(len(line) / width) for line in lines)
+
+
+def in_rows(text: str, rows_max: int, width: int) -> str:
+    """Cut the end off a text that would take more than ``rows_max`` rows of a terminal."""
+    text = visible(text)
+    return text if len(text) <= rows_max * width else f"{text[: rows_max * width - 1]}…"
+
+
+def failure_lines(
+    verdicts: Mapping[str, Verdict], history: History, others: str, *, width: int, rows_max: int
+) -> list[str]:
+    """Summarize the first violation (rule, time, nodes, proof) in about ``rows_max`` rows.
+
+    The summary may end by suggesting the command ``others``, which prints everything.  If the
+    verdict is not invalid, return the lines of ``explanation_lines`` instead.
+    """
+    whole = combine(verdicts.values())
+    if not isinstance(whole, Invalid):
+        return list(explanation_lines(verdicts, history))
+    known = len(whole.anomalies)
+    of_all = f"The first {known} of {known + whole.more:,}" if whole.more else f"All {known}"
+    lines: list[str] = []
+    for room in _ROOMS:
+        lines = _screen(whole.anomalies[0], history, room, width)
+        if known > 1:
+            lines.append(f"{of_all} violations: {others}")
+        elif lines != _screen(whole.anomalies[0], history, _Room(99, 99, _EVIDENCE_MAX), width):
+            lines.append(f"The whole proof: {others}")
+        if rows_of(lines, width) <= rows_max:
+            break
+    return lines
+
+
+def _screen(anomaly: Anomaly, history: History, room: _Room, width: int) -> list[str]:
+    lines = [in_rows(f"  {anomaly.explanation}", room.sentence, width)] if anomaly.headline else []
+    if rule := anomaly.rule or rule_broken_by(anomaly.kind):
+        when = "" if anomaly.at is None else f" at {_moment(Nanos(anomaly.at), history)}"
+        where = f" on {', '.join(anomaly.nodes)}" if anomaly.nodes else ""
+        lines.append(in_rows(f"  Rule broken{when}{where}: {rule}", room.sentence, width))
+    if anomaly.evidence and not _names_operations(anomaly.details):
+        lines.append("  These operations alone prove it:")
+        proof = list(_evidence_lines(anomaly.evidence, history, room.lines))
+    else:
+        lines += ["  This proves it:"] if anomaly.details else []
+        proof = [f"    {line}" for line in _both_ends(anomaly.details, room.lines)]
+    lines += [_shortened(visible(line), room.line * width) for line in proof]
+    if anomaly.diagnosis:
+        lines.append(in_rows(f"  Diagnosis: {anomaly.diagnosis}.", room.sentence + 1, width))
+    return lines
+
+
+def _moment(at: Nanos, history: History) -> str:
+    """Return a time in seconds, or the number of the event if the history has no times."""
+    is_numbered = at and clock_for_times((at,), len(history.ops)) is event_number
+    return event_number(at) if is_numbered else f"{at / SECOND:.3f} s"
+
+
+def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
+    """Yield lines that explain the violations and the inconclusive checks.
+
+    The first violation of each kind is shown in full.  If all checks are valid, yield each
+    checker's note instead.  The overall verdict is left out: the caller prints it.
+    """
+    yield from _invalid_lines(verdicts, history)
+    whole = combine(verdicts.values())
+    for name, verdict in verdicts.items():
+        match verdict:
+            case Valid(note=note):
+                if isinstance(whole, Valid) and len(verdicts) > 1:
+                    yield f"  {name}: {note}"
+            case Invalid(note=note):
+                if note:
+                    yield f"{name}: {note}"
+            case Inconclusive() if verdict == whole:
+                continue
+            case Inconclusive(cause=cause, detail=detail):
+                yield f"{name}: inconclusive, {cause.value}: {detail}"
+            case _:
+                assert_never(verdict)
+
+
+def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
+    found = [
+        (checker, anomaly)
+        for checker, verdict in verdicts.items()
+        if isinstance(verdict, Invalid)
+        for anomaly in verdict.anomalies
+    ]
+    kinds: dict[str, list[tuple[str, Anomaly]]] = {}
+    for checker, anomaly in sorted(found, key=lambda each: by_time(each[1])):
+        kinds.setdefault(anomaly.kind, []).append((checker, anomaly))
+    for first, *others in kinds.values():
+        yield from _anomaly_lines(*first, history)
+        if others:
+            yield f"  And {len(others):,} more like it (--json prints their evidence):"
+        for _, other in others[:SHOWN_MAX]:
+            yield _shortened(f"    {headline_of(other).said}")
+
+
+def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
+    yield f"{anomaly.kind} ({anomaly.source}), found by the checker {checker!r}:"
+    yield f"  {anomaly.explanation}"
+    if rule := anomaly.rule or rule_broken_by(anomaly.kind):
+        yield f"  (the rule: {rule})"
+    names_operations = _names_operations(anomaly.details)
+    if anomaly.evidence and not names_operations:
+        yield "  These operations alone prove it:"
+        yield from map(_shortened, _evidence_lines(anomaly.evidence, history))
+    if anomaly.diagnosis:
+        yield f"  Diagnosis: {anomaly.diagnosis}."
+    if anomaly.details:
+        yield "  These transactions alone prove it:" if names_operations else "  Details:"
+    # A truncated proof proves nothing.
+    details_max = _PROOF_MAX if names_operations else _DETAILS_MAX
+    for line in anomaly.details[:details_max]:
+        yield _shortened(f"    {line}")
+    if len(anomaly.details) > details_max:
+        yield f"    ... and {counted(len(anomaly.details) - details_max, 'more line')}"
+
+
+def _both_ends(details: Sequence[str], shown_max: int) -> Sequence[str]:
+    """Leave out the middle of long details; keep the end, where a proof or traceback concludes."""
+    half = shown_max // 2
+    left_out = len(details) - 2 * half
+    if left_out <= 1:
+        return details
+    return (*details[:half], f"... {left_out} lines left out ...", *details[-half:])
+
+
+def _names_operations(details: Sequence[str]) -> bool:
+    """Return whether an anomaly's ``details`` start with a legend like ``T1 = op 17, ...``."""
+    return bool(details) and details[0].startswith("T1 = op")
+
+
+def _evidence_lines(
+    evidence: Sequence[int], history: History, shown_max: int = _EVIDENCE_MAX
+) -> Iterator[str]:
+    """Yield the operations that prove an anomaly; if there are many, omit the middle ones."""
+    left_out = max(0, len(evidence) - shown_max)
+    first, last = evidence[:_EVIDENCE_FIRST], evidence[_EVIDENCE_FIRST + left_out :]
+    clock = clock_for(history.op(index) for index in (*first, *last))
+    for index in first:
+        yield f"    op {index}: {describe_op(history.op(index), clock)}"
+    if left_out:
+        yield f"    ... {counted(left_out, 'more operation')}, then"
+    for index in last:
+        yield f"    op {index}: {describe_op(history.op(index), clock)}"
+
+
+def _shortened(line: str, width_max: int = _WIDTH_MAX) -> str:
+    """Cut the middle out of a long line; keep the end, where an operation's times are printed."""
+    if len(line) <= width_max:
+        return line
+    end = min(55, width_max // 2)
+    # Do not cut inside a number: the remaining digits would look like a different number.
+    first = line[: width_max - end - len(" ... ")].rstrip(digits)
+    return f"{first.rstrip()} ... {line[-end:].lstrip(digits).lstrip(', ')}"

@@ -1,0 +1,180 @@
+"""Compile all numba kernels ahead of time, so that the first check need not wait for them.
+
+``./setup`` runs it: ``python -m hearsay.compile_kernels``.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.answer import Linearizable
+from hearsay.checker.linearizability.near_linear.choose import dispatch
+from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.transactions.checker import WORKLOADS, TransactionChecker
+from hearsay.checker.transactions.polygraph.decide import DEMANDS
+from hearsay.checker.verdict import Invalid, Valid
+from hearsay.histories.call import Append, Call, Ok, Read, Txn, Write
+from hearsay.histories.cluster.event import Completed, Invoked
+from hearsay.histories.formats.read import read_history
+from hearsay.histories.history import History
+from hearsay.histories.journal import JournalWriter
+from hearsay.histories.op import Nanos, Op, ProcessId
+from hearsay.kernel_cache import use_kernel_cache
+
+CORPUS: Final = Path(__file__).resolve().parents[1] / "histories" / "corpus"
+INITIAL: Final = {"semaphore": 2}
+"""Initial values for the objects in the sample histories, by model; other objects begin empty."""
+
+SKEWED: Final = 20_000
+"""The length of a sample history: enough transactions for the checker to use compiled kernels."""
+
+BLIND: Final = 100
+"""The number of writes in each sample history that makes the checker search for their order.
+
+The writes are *blind*: a transaction need not read a key before writing it, so their order is
+unknown. Checking these samples compiles the kernels of that search.
+"""
+
+CONCURRENT: Final = 16
+"""The number of concurrent writes in the sample history for the linearizability search.
+
+It is large enough to make the search grow its tables, so that the code for that is compiled too.
+"""
+
+
+def compile_kernels() -> int:
+    """Run every algorithm once, which compiles its kernels; return the number of histories used."""
+    use_kernel_cache()
+    from hearsay.checker.linearizability.search.compiled.search import Refuter, search_window  # noqa: PLC0415
+    from hearsay.histories.formats.syntax.edn_kernel import in_json  # noqa: PLC0415
+    from hearsay.histories.formats.syntax.journal_columns import scan_journal  # noqa: PLC0415
+
+    files = sorted(CORPUS.glob("*linearizable/*/*.*"))
+    for path in files:
+        name = path.parent.name
+        initial = INITIAL.get(name)
+        model = MODELS[name](initial)
+        history = read_history(path, FORMS[name]).history
+        for part in history.by_key().values():
+            answer = dispatch(part.columns(), name, initial)
+            if isinstance(answer, Linearizable):
+                answer.order()
+            for traced in (False, True):
+                search_window(part.ops, model, Budget(), traced=traced)
+            Refuter(part.ops, model).refutes(range(len(part.ops)), Budget())
+    search_window(_hard_violation(), MODELS["register"](None), Budget())
+    with TemporaryDirectory() as directory:
+        scan_journal(_journal(Path(directory) / "journal.jsonl"), lambda _: None)
+    in_json("{:type :ok}")
+    for workload in WORKLOADS:
+        checker = TransactionChecker(workload)
+        verdict = checker.check(_write_skews(lists=WORKLOADS[workload].lists), Budget())
+        assert isinstance(verdict, Invalid), (
+            "_write_skews() was not judged invalid, so the cycle search may not be compiled"
+        )
+    for level in DEMANDS:
+        verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
+        assert isinstance(verdict, Invalid), (
+            f"_fractured_read() was not judged invalid under {level}"
+        )
+    verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
+    assert isinstance(verdict, Valid), "no serial order was found for the serializable sample"
+    return len(files) + len(WORKLOADS)
+
+
+def _hard_violation() -> list[Op]:
+    """Return many concurrent writes and reads, and then two reads that contradict each other.
+
+    The search must backtrack and enlarge its tables, which compiles the kernels that do so.
+    """
+    writes: list[tuple[Call, Ok]] = [(Write("x", n), Ok()) for n in range(CONCURRENT)]
+    reads: list[tuple[Call, Ok]] = [(Read("x"), Ok((n,))) for n in range(CONCURRENT)]
+    return [
+        Op(
+            index=index,
+            process=ProcessId(index),
+            call=call,
+            outcome=outcome,
+            invoked=Nanos(0 if index < 2 * CONCURRENT else index * 10),
+            completed=Nanos(index * 10 + 5),
+        )
+        for index, (call, outcome) in enumerate([*writes, *reads, *reads[:2]])
+    ]
+
+
+def _journal(path: Path) -> Path:
+    calls: tuple[Call, ...] = (Write("x", 1), Read("x"))
+    with JournalWriter(path) as writer:
+        for op, call in enumerate(calls):
+            at, process = 2 * op, ProcessId(0)
+            writer.write(Invoked(time=Nanos(at), op=op, process=process, call=call))
+            outcome = Ok() if isinstance(call, Write) else Ok((1,))
+            writer.write(Completed(time=Nanos(at + 1), op=op, process=process, outcome=outcome))
+    return path
+
+
+def _write_skews(*, lists: bool) -> History:
+    """Return a history of write skews: pairs of transactions that read each other's keys.
+
+    Each pair is a dependency cycle, so checking the history compiles the kernels that search
+    cycles.
+    """
+    return History.of(
+        Op(
+            index=index,
+            process=ProcessId(index % 2),
+            call=Txn("", (Read(f"x{index}"), (Append if lists else Write)(f"x{index ^ 1}", 1))),
+            outcome=Ok((None,)),
+            invoked=Nanos(index // 2 * 10),
+            completed=Nanos(index // 2 * 10 + 5),
+        )
+        for index in range(SKEWED)
+    )
+
+
+def _fractured_read() -> History:
+    """Return a history of blind writes, and one read that mixes the values of two transactions.
+
+    Checking it makes numba compile the kernels that search for an order of transactions.
+    """
+    written = [(Txn("", (Write("x", n), Write("y", n))), Ok()) for n in range(BLIND)]
+    read = Txn("", (Read("x"), Read("y"))), Ok((BLIND // 2, BLIND // 2 + 1))
+    return History.of(
+        Op(
+            index=index,
+            process=ProcessId(0),
+            call=call,
+            outcome=outcome,
+            invoked=Nanos(index * 10),
+            completed=Nanos(index * 10 + 5),
+        )
+        for index, (call, outcome) in enumerate([*written, read])
+    )
+
+
+def _out_of_order() -> History:
+    """Return a serializable history whose transactions do not complete in their serial order."""
+    held: dict[str, int] = {}
+    ops = []
+    for index in range(BLIND):
+        read, written = f"k{index % 5}", f"k{index * index % 7}"
+        outcome, held[written] = Ok((held.get(read),)), index
+        ops.append(
+            Op(
+                index=index,
+                process=ProcessId(index),
+                call=Txn("", (Read(read), Write(written, index))),
+                outcome=outcome,
+                invoked=Nanos(0),
+                completed=Nanos(1 + index + index * 7 % 10),
+            )
+        )
+    return History.of(ops)
+
+
+if __name__ == "__main__":
+    print(f"compiled all kernels by checking {compile_kernels()} sample histories", file=sys.stderr)

@@ -1,0 +1,592 @@
+"""Drive a test: who calls what next, when faults begin and end, and what gets journaled.
+
+The driver is a pure state machine.  Live and simulated runs feed it the same inputs and
+perform the same effects.
+
+Laws:
+
+1.  A call is journaled before it is sent.  Its recorded start is never later, and its recorded
+    end never earlier, than the real one.
+2.  The caller reports completions (``completed``) before it asks for new calls (``poll``).
+3.  A process has at most one call in flight.  Each of the ``concurrency`` workers acts as one
+    process at a time.  It retires its process p after an indeterminate call, or after
+    ``reconnect_ops`` ok or failed calls.  It then becomes process p + ``concurrency``, with a fresh
+    client at the same node.  Every client opened is closed.
+4.  A call that has not returned after ``operation_timeout`` is indeterminate, and
+    what it returns later is ignored.
+5.  Nothing is invoked in the main phase after ``time_limit``.  Then, in this order:
+    the calls in flight end, ``HealCluster`` is done, connectivity is probed, some call
+    succeeds, the cluster settles, the final reads are made at every node, the cluster settles
+    again.  ``recovery_max`` limits the time from healing to that first success.  Final reads are
+    started for at most ``final_max``, and may then finish or time out.  Settling takes at most
+    ``settle_max``; if that was not enough before the final reads, it is not granted again.
+6.  Every run has a ``HealCluster``, also after an interrupt or when a generator raises;
+    in these two cases no further call is invoked.
+7.  ``Finished`` is the last effect, and every run has one.
+8.  A fault waits for every earlier ``Inject`` and ``Undo``, so that faults overlap no more than
+    in their schedule.  It is skipped if its scheduled end has passed by then; a fault without a
+    duration is skipped if it is late by ``LATE_MAX``.  A note in the journal says why a
+    fault never began.
+
+Effects must be performed in order.  ``Inject``, ``Undo``, ``HealCluster``,
+``ProbeConnectivity`` and ``AwaitSettled`` go one after the other through one
+queue.  After any input, and at the latest at the time of ``WaitUntil``, the caller must report
+all completed calls and then call ``poll``.  Before each input it reads the time from one monotonic
+clock, which starts with the run.
+"""
+
+from __future__ import annotations
+
+import heapq
+import random
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from itertools import pairwise
+from typing import Final, assert_never
+
+from hearsay.driver.effects import (
+    AwaitSettled,
+    CloseClient,
+    Dispatch,
+    Effect,
+    Finished,
+    HealCluster,
+    Inject,
+    OpenClient,
+    ProbeConnectivity,
+    Undo,
+    WaitUntil,
+    WriteEvent,
+)
+from hearsay.driver.in_flight import CallInFlight, CallsInFlight
+from hearsay.driver.options import DriverOptions
+from hearsay.histories.call import Call, Indeterminate, Ok, Outcome
+from hearsay.histories.cluster.event import (
+    MAIN_PHASE,
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Invoked,
+    LogAlarm,
+    NodeDied,
+    Note,
+    Settled,
+    Wait,
+)
+from hearsay.histories.op import FOREVER, Nanos, ProcessId
+from hearsay.workloads.generators.base import (
+    EXHAUSTED,
+    Completion,
+    Context,
+    Exhausted,
+    Generator,
+    Invoke,
+    Pending,
+    Step,
+)
+from hearsay.workloads.generators.draws import redrawn
+
+RETRY_INTERVAL: Final = Nanos(100_000_000)
+"""Time between attempts, after healing, to reach all nodes and to get a call answered."""
+
+ANSWER_MARGIN: Final = Nanos(5_000_000_000)
+"""Extra time after the deadline of ``AwaitSettled``, to ask once more whether the nodes agree."""
+
+LATE_MAX: Final = Nanos(2_000_000_000)
+"""An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
+
+
+@dataclass(frozen=True, slots=True)
+class FaultTime:
+    """The start of a scheduled fault, counted from the start of the run, and its duration."""
+
+    at: Nanos
+    duration: Nanos
+
+
+class Phase(Enum):
+    MAIN = MAIN_PHASE
+    DRAINING = "waiting for the calls in flight"
+    HEALING = "healing"
+    PROBING = "probing connectivity"
+    RECOVERING = "waiting for a call to succeed"
+    CATCHING_UP = "waiting for the nodes to catch up"
+    FINAL = "final reads"
+    SETTLING = "waiting for the nodes to agree"
+    ENDING = "ending"
+    FINISHED = "finished"
+
+
+class Driver:
+    """The state machine of one run.  The module's docstring lists its guarantees ("laws")."""
+
+    def __init__(
+        self,
+        options: DriverOptions,
+        generator: Generator,
+        final_generator: Callable[[Iterable[Call]], Generator],
+        faults: Sequence[FaultTime] = (),
+    ) -> None:
+        """Prepare a run.
+
+        Args:
+            final_generator: Builds the generator of final reads, given the run's calls.
+            faults: In the order in which they begin.
+        """
+        assert all(a.at <= b.at for a, b in pairwise(faults)), faults
+        self._options = options
+        self._generator = generator
+        self._final_generator = final_generator
+        self._faults = faults
+        self._faults_begun = 0
+        self._faults_held: set[int] = set()
+        self._fault_pending = False
+        self._undo_due: list[tuple[Nanos, int]] = []
+        self._phase: Phase | None = None
+        self._phase_over = FOREVER
+        self._ask_at = FOREVER
+        self._exhausted = False
+        self._last_reads_from: Nanos | None = None
+        self._recovered = False
+        self._step_done = False
+        self._problem: str | None = None
+        self._unconnected: str | None = None
+        self._start = self._now = Nanos(0)
+        self._op = 0
+        self._free: deque[ProcessId] = deque()
+        self._in_flight = CallsInFlight()
+        self._served = [0] * options.concurrency
+        self._calls: list[Call] = []
+        self._first_node = 0
+        self._caught_up = False
+        self._all_busy = 0
+        self._all_busy_since = Nanos(0)
+        self._effects: list[Effect] = []
+
+    @property
+    def phase(self) -> Phase | None:
+        """Return the current phase, for progress reports; ``None`` before the start."""
+        return self._phase
+
+    @property
+    def phase_over(self) -> Nanos:
+        """Return the deadline of the current phase; ``FOREVER`` if it has none."""
+        return self._phase_over
+
+    @property
+    def finished(self) -> bool:
+        """Return whether the run is over: ``poll`` has returned the effect ``Finished``."""
+        return self._phase is Phase.FINISHED
+
+    # --- inputs ------------------------------------------------------------------
+
+    def start(self, now: Nanos) -> tuple[Effect, ...]:
+        """Open the clients.  Call this once, before anything else."""
+        assert self._phase is None, "a driver drives one run"
+        self._start = self._now = now
+        for worker in range(self._options.concurrency):
+            self._open(ProcessId(worker))
+        self._enter(Phase.MAIN, Nanos(now + self._options.time_limit))
+        return self._taken()
+
+    def poll(self, now: Nanos) -> tuple[Effect, ...]:
+        """Return the effects that are due now; the last one is ``WaitUntil`` or ``Finished``."""
+        self._advance(now)
+        if self._phase is Phase.FINISHED:
+            return ()
+        for process, waiting in self._in_flight.overdue(now):
+            self._end(process, waiting, self._overdue())
+        phase = None
+        while phase is not self._phase:
+            phase = self._phase
+            self._run_phase()
+        if not self.finished:
+            self._effects.append(WaitUntil(self._next_time()))
+        return self._taken()
+
+    def completed(self, process: ProcessId, outcome: Outcome, now: Nanos) -> tuple[Effect, ...]:
+        """Record the outcome of a call; if the call has timed out, it stays indeterminate."""
+        self._advance(now)
+        waiting = self._in_flight.get(process)
+        if waiting is None:
+            return ()
+        self._end(process, waiting, outcome if now < waiting.deadline else self._overdue())
+        return self._taken()
+
+    def injected(
+        self, fault: int, kind: str, nodes: tuple[str, ...], detail: str, now: Nanos
+    ) -> tuple[Effect, ...]:
+        """Record that a fault has begun, and what it does to which nodes."""
+        self._fault_told(now)
+        self._faults_held.add(fault)
+        time = self._faults[fault]
+        heapq.heappush(self._undo_due, (Nanos(self._start + time.at + time.duration), fault))
+        self._journal(FaultBegan(time=now, fault=fault, kind=kind, nodes=nodes, detail=detail))
+        return self._taken()
+
+    def missed(self, fault: int, why: str, now: Nanos) -> tuple[Effect, ...]:
+        """Note that a fault could not be injected, and why."""
+        self._fault_told(now)
+        self._miss(fault, why)
+        return self._taken()
+
+    def noted(self, text: str, now: Nanos) -> tuple[Effect, ...]:
+        """Record that an ``Undo`` failed; ``text`` goes into the journal as a note."""
+        self._fault_told(now)
+        self._note(text)
+        return self._taken()
+
+    def undone(
+        self, fault: int, evidence: str, now: Nanos, effect: bool | None = None
+    ) -> tuple[Effect, ...]:
+        """Record that a fault was undone; ``effect`` is whether it did anything, or ``None``."""
+        self._fault_told(now)
+        self._fault_ended(fault, evidence, effect)
+        return self._taken()
+
+    def healed(self, evidence: str, now: Nanos) -> tuple[Effect, ...]:
+        """Record that healing has ended all active faults; ``evidence`` says what was done."""
+        self._advance(now)
+        for fault in sorted(self._faults_held):
+            self._fault_ended(fault, evidence)
+        self._step_done |= self._phase is Phase.HEALING
+        return self._taken()
+
+    def probed(self, problem: str | None, now: Nanos) -> tuple[Effect, ...]:
+        """Record the result of a connectivity probe; ``problem`` is ``None`` if all links work."""
+        self._advance(now)
+        if problem not in (None, self._unconnected):
+            self._note(f"not connected: {problem}")
+        self._unconnected = problem
+        if self._phase is Phase.PROBING:
+            self._step_done = problem is None
+            self._ask_at = Nanos(now + RETRY_INTERVAL)
+        return self._taken()
+
+    def settled(
+        self, settled: bool, detail: str, now: Nanos, waits: tuple[Wait, ...] = ()
+    ) -> tuple[Effect, ...]:
+        """Record whether the nodes agreed on leader and log by the deadline (event ``Settled``).
+
+        After an interrupt nothing is recorded: the nodes had too little time to agree.
+        """
+        self._advance(now)
+        if self._phase is Phase.CATCHING_UP:
+            self._caught_up, self._step_done = settled, True
+        elif self._phase is Phase.SETTLING and self._problem is None:
+            self._journal(
+                Settled(
+                    time=now,
+                    settled=settled,
+                    detail=detail,
+                    waits=waits,
+                    last_reads_from=self._last_reads_from,
+                )
+            )
+            self._step_done = True
+        return self._taken()
+
+    def node_died(
+        self, node: str, status: str, last_lines: tuple[str, ...], now: Nanos
+    ) -> tuple[Effect, ...]:
+        """Note that a node's process ended unexpectedly."""
+        self._advance(now)
+        self._journal(NodeDied(time=now, node=node, status=status, last_lines=last_lines))
+        return self._taken()
+
+    def log_alarmed(self, node: str, line: str, pattern: str, now: Nanos) -> tuple[Effect, ...]:
+        """Note that a node has logged a line that matches an alarm pattern."""
+        self._advance(now)
+        self._journal(LogAlarm(time=now, node=node, line=line, pattern=pattern))
+        return self._taken()
+
+    def interrupt(self, reason: str, now: Nanos) -> tuple[Effect, ...]:
+        """End the run early: invoke no more calls, heal, wait for the calls in flight, finish."""
+        self._advance(now)
+        self._abandon(reason)
+        return self._taken()
+
+    def redraw(self, rng: random.Random) -> None:
+        """Make the workload's generator use ``rng`` from now on; pending calls are unaffected."""
+        self._generator = redrawn(self._generator, rng)
+
+    # --- phases ------------------------------------------------------------------
+
+    def _run_phase(self) -> None:
+        """Do what is due in this phase, and enter the next phase if this one is over."""
+        over = self._now >= self._phase_over
+        match self._phase:
+            case Phase.MAIN:
+                self._run_main(over)
+            case Phase.DRAINING:
+                # A run that is cut short heals at once, without waiting for calls in flight.
+                if not self._in_flight or self._problem is not None:
+                    self._enter(Phase.HEALING, Nanos(self._now + self._options.recovery_max))
+                    self._effects.append(HealCluster())
+            case Phase.HEALING:
+                if over and not self._step_done:
+                    self._note("healing was not confirmed in time")
+                if over or self._step_done:
+                    self._enter(Phase.PROBING, self._phase_over)
+                    self._ask_at = self._now
+            case Phase.ENDING:
+                if not self._in_flight:
+                    self._finish()
+            case Phase.FINISHED:
+                pass
+            case _ if self._problem is not None:
+                self._enter(Phase.ENDING, FOREVER)
+            case Phase.PROBING:
+                if over or self._step_done:
+                    self._enter(Phase.RECOVERING, self._phase_over)
+                    self._begin_final_generator()
+                elif self._now >= self._ask_at:
+                    self._ask_at = FOREVER
+                    self._effects.append(ProbeConnectivity())
+            case Phase.RECOVERING:
+                if not (over or self._recovered):
+                    self._try_one_call()
+                if over or self._exhausted or self._recovered:
+                    self._note("recovered" if self._recovered else "no call succeeded")
+                    self._await_settled(Phase.CATCHING_UP, self._options.settle_max)
+            case Phase.CATCHING_UP:
+                if (over or self._step_done) and not self._in_flight:
+                    self._last_reads_from = self._now
+                    self._enter(Phase.FINAL, Nanos(self._now + self._options.final_max))
+                    self._begin_final_generator()
+            case Phase.FINAL:
+                self._run_final(over)
+            case Phase.SETTLING:
+                if over and not self._step_done:
+                    self._note("the check whether the nodes agree did not finish in time")
+                if over or self._step_done:
+                    self._enter(Phase.ENDING, FOREVER)
+            case _:
+                raise AssertionError(self._phase)
+
+    def _run_main(self, over: bool) -> None:
+        if not over and self._problem is None:
+            self._undo_and_inject()
+            self._invoke_what_is_due()
+        if over or self._exhausted or self._problem is not None:
+            for fault in range(self._faults_begun, len(self._faults)):
+                self._miss(fault, "skipped: the workload ended before the fault was due")
+            self._note(f"{Phase.MAIN.value} over; {self._all_busy_share()}")
+            self._enter(Phase.DRAINING, FOREVER)
+
+    def _run_final(self, over: bool) -> None:
+        options = self._options
+        if not over:
+            self._invoke_what_is_due()
+        if self._in_flight or not (over or self._exhausted):
+            return
+        if over or self._first_node + options.concurrency >= options.nodes_count:
+            self._await_settled(Phase.SETTLING, options.settle_max if self._caught_up else 0)
+            return
+        # There are fewer workers than nodes, so they move on and read everything once more.
+        self._first_node += options.concurrency
+        for _ in range(options.concurrency):
+            self._replace(self._free.popleft())
+        self._exhausted = False
+        self._begin_final_generator()
+        self._run_final(over)
+
+    def _await_settled(self, phase: Phase, duration: int) -> None:
+        until = Nanos(self._now + duration)
+        self._enter(phase, Nanos(until + ANSWER_MARGIN))
+        self._effects.append(AwaitSettled(until))
+
+    def _enter(self, phase: Phase, over: Nanos) -> None:
+        self._phase = phase
+        self._phase_over = over
+        self._ask_at = FOREVER
+        self._step_done = self._exhausted = False
+        if self._problem is None:
+            self._note(phase.value)
+
+    def _abandon(self, problem: str) -> None:
+        if self._problem is None:
+            self._problem = problem
+            self._note(problem)
+
+    def _finish(self) -> None:
+        self._effects.extend(CloseClient(process) for process in self._free)
+        self._phase = Phase.FINISHED
+        self._effects.append(Finished(self._problem))
+
+    def _next_time(self) -> Nanos:
+        times = [self._phase_over, self._ask_at]
+        if (deadline := self._in_flight.next_deadline) is not None:
+            times.append(deadline)
+        if self._phase is Phase.MAIN:
+            if self._undo_due:
+                times.append(self._undo_due[0][0])
+            if self._faults_begun < len(self._faults):
+                times.append(Nanos(self._start + self._faults[self._faults_begun].at))
+        earliest = FOREVER
+        for time in times:
+            if self._now < time < earliest:
+                earliest = time
+        return earliest
+
+    # --- faults ------------------------------------------------------------------
+
+    def _undo_and_inject(self) -> None:
+        """Add an ``Undo`` or else an ``Inject`` effect if one is due and none is in progress."""
+        while not self._fault_pending:
+            if self._undo_due and self._undo_due[0][0] <= self._now:
+                self._effects.append(Undo(heapq.heappop(self._undo_due)[1]))
+                self._fault_pending = True
+                return
+            number = self._faults_begun
+            if number == len(self._faults) or self._now < self._start + self._faults[number].at:
+                return
+            self._faults_begun += 1
+            fault = self._faults[number]
+            if self._now >= self._start + fault.at + (fault.duration or LATE_MAX):
+                self._miss(number, "skipped: the previous fault took too long")
+            else:
+                self._effects.append(Inject(number))
+                self._fault_pending = True
+
+    def _fault_told(self, now: Nanos) -> None:
+        self._advance(now)
+        self._fault_pending = False
+
+    def _fault_ended(self, fault: int, evidence: str, effect: bool | None = None) -> None:
+        self._faults_held.remove(fault)
+        self._journal(FaultEnded(time=self._now, fault=fault, evidence=evidence, effect=effect))
+
+    def _miss(self, fault: int, why: str) -> None:
+        self._journal(Note(time=self._now, text=f"fault {fault} {why}", fault=fault))
+
+    # --- calls -------------------------------------------------------------------
+
+    def _invoke_what_is_due(self) -> None:
+        self._ask_at = FOREVER
+        while self._free:
+            step, self._generator = self._ask()
+            match step:
+                case Invoke():
+                    self._dispatch(step)
+                case Pending(until=until):
+                    self._ask_at = until
+                    return
+                case Exhausted():
+                    self._exhausted = True
+                    return
+                case _:
+                    assert_never(step)
+
+    def _try_one_call(self) -> None:
+        """Test for recovery by sending one of the final reads, at most once per ``RETRY_INTERVAL``.
+
+        The generator is not advanced, so the final phase makes this read again.
+        """
+        if self._now < self._ask_at:
+            return
+        self._ask_at = Nanos(self._now + RETRY_INTERVAL)
+        if self._free:
+            step, _ = self._ask()
+            if isinstance(step, Invoke):
+                self._dispatch(step)
+            self._exhausted = isinstance(step, Exhausted)
+
+    def _begin_final_generator(self) -> None:
+        self._ask_at = self._now
+        try:
+            self._generator = self._final_generator(tuple(self._calls))
+        except Exception as error:  # noqa: BLE001  # As in _ask.
+            self._abandon(f"the final generator raised {error!r}")
+
+    def _ask(self) -> tuple[Step, Generator]:
+        try:
+            options = self._options
+            context = Context(
+                self._now, tuple(self._free), options.concurrency, options.nodes_count
+            )
+            step, after = self._generator.next(context)
+            if isinstance(step, Invoke) and step.process not in self._free:
+                raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
+        except Exception as error:  # noqa: BLE001  # Faults must be healed all the same.
+            self._abandon(f"the generator raised {error!r}")
+            return EXHAUSTED, self._generator
+        return step, after
+
+    def _dispatch(self, invoke: Invoke) -> None:
+        self._free.remove(invoke.process)
+        if not self._free:
+            self._all_busy_since = self._now
+        deadline = Nanos(self._now + self._options.operation_timeout)
+        self._in_flight.add(invoke.process, CallInFlight(self._op, invoke.call, deadline))
+        self._calls.append(invoke.call)
+        self._journal(
+            Invoked(time=self._now, op=self._op, process=invoke.process, call=invoke.call)
+        )
+        self._effects.append(Dispatch(invoke.process, invoke.call))
+        self._op += 1
+
+    def _end(self, process: ProcessId, waiting: CallInFlight, outcome: Outcome) -> None:
+        del self._in_flight[process]
+        if not self._free:
+            self._all_busy += self._now - self._all_busy_since
+        self._journal(Completed(time=self._now, op=waiting.op, process=process, outcome=outcome))
+        if isinstance(outcome, Indeterminate) or self._has_served(process):
+            self._replace(process)
+        else:
+            self._free.append(process)
+        self._recovered |= self._phase is Phase.RECOVERING and isinstance(outcome, Ok)
+        try:
+            completion = Completion(self._now, process, waiting.call, outcome)
+            self._generator = self._generator.update(completion)
+        except Exception as error:  # noqa: BLE001  # As in _ask.
+            self._abandon(f"the generator raised {error!r}")
+
+    def _has_served(self, process: ProcessId) -> bool:
+        """Count a completed call; return whether its worker is now due to reconnect."""
+        if not self._options.reconnect_ops:
+            return False
+        worker = process % self._options.concurrency
+        self._served[worker] = (self._served[worker] + 1) % self._options.reconnect_ops
+        return self._served[worker] == 0
+
+    def _replace(self, process: ProcessId) -> None:
+        self._effects.append(CloseClient(process))
+        self._open(ProcessId(process + self._options.concurrency))
+
+    def _open(self, process: ProcessId) -> None:
+        worker = process % self._options.concurrency
+        node = (self._first_node + worker) % self._options.nodes_count
+        self._effects.append(OpenClient(process, node))
+        self._free.append(process)
+
+    def _overdue(self) -> Indeterminate:
+        return Indeterminate(f"no answer in {self._options.operation_timeout / 1e9:g} s")
+
+    def _all_busy_share(self) -> str:
+        """Say for what share of the time all clients were busy, so that no call could begin."""
+        since = 0 if self._free else self._now - self._all_busy_since
+        share = (self._all_busy + since) / max(1, self._now - self._start)
+        return f"all clients were busy {share:.0%} of the time"
+
+    # --- output ------------------------------------------------------------------
+
+    def _advance(self, now: Nanos) -> None:
+        assert self._phase is not None, "start comes first"
+        assert now >= self._now, "the clock went backwards"
+        self._now = now
+
+    def _journal(self, event: Event) -> None:
+        if self._phase is Phase.FINISHED:
+            return  # Nodes may be reported dead at shutdown, but ``Finished`` is last (law 7).
+        self._effects.append(WriteEvent(event))
+
+    def _note(self, text: str) -> None:
+        self._journal(Note(time=self._now, text=text))
+
+    def _taken(self) -> tuple[Effect, ...]:
+        effects, self._effects = tuple(self._effects), []
+        return effects

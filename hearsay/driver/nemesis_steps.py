@@ -1,0 +1,129 @@
+"""Inject and undo faults when the driver asks for it, and report the results to the driver."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from typing import Final, TypeAlias, assert_never
+
+from hearsay.driver.driver import Driver
+from hearsay.driver.effects import Effect, HealCluster, Inject, Undo
+from hearsay.histories.op import Nanos
+from hearsay.nemesis.errors import NemesisError, NobodyToHit
+from hearsay.nemesis.inject import Injected, heal_all, inject, undo
+from hearsay.nemesis.schedule import Schedule
+from hearsay.system_under_test.control import SystemUnderTest
+from hearsay.system_under_test.processes.errors import LiveError, OutOfControl
+
+Patience: TypeAlias = Callable[[], AbstractAsyncContextManager[object]]
+
+_MISSES: Final = (NemesisError, LiveError, TimeoutError)
+"""The errors of a step that are only noted in the journal, such as that its node has died."""
+
+
+class NemesisSteps:
+    """Performs the ``Inject``, ``Undo`` and ``HealCluster`` steps of one live or simulated run.
+
+    Args:
+        driver: Receives the result of each step.
+        system: The system under test, into which the faults are injected.
+        schedule: The faults, by number.
+        rng: Chooses the nodes that a fault hits.
+        now: Returns the time of the run.
+        obey: Performs the effects that the driver returns.
+        patience: Returns a context manager that raises ``TimeoutError`` if a step takes too long.
+    """
+
+    def __init__(
+        self,
+        *,
+        driver: Driver,
+        system: SystemUnderTest,
+        schedule: Schedule,
+        rng: random.Random,
+        now: Callable[[], Nanos],
+        obey: Callable[[tuple[Effect, ...]], None],
+        patience: Patience = nullcontext,
+    ) -> None:
+        self._driver = driver
+        self._system = system
+        self._schedule = schedule
+        self._rng = rng
+        self._now = now
+        self._obey = obey
+        self._patience = patience
+        self._injected: dict[int, Injected] = {}
+
+    async def take(self, step: Inject | Undo | HealCluster) -> None:
+        """Inject a fault, undo a fault or heal the cluster, and tell the driver the result.
+
+        Raises:
+            OutOfControl: A node could not be killed or launched.  The run must end, because the
+                system would be blamed for whatever follows.
+        """
+        match step:
+            case Inject(fault=number):
+                await self._inject(number)
+            case Undo(fault=number):
+                await self._undo(number)
+            case HealCluster():
+                with suppress(TimeoutError):
+                    async with self._patience():
+                        for number in tuple(self._injected):  # One by one, to learn what each did.
+                            await self._undo(number)
+                evidence = await self._heal()
+                self._injected.clear()
+                self._obey(self._driver.healed(evidence, self._now()))
+            case _:
+                assert_never(step)
+
+    async def _inject(self, number: int) -> None:
+        fault = self._schedule.steps[number].fault
+        try:
+            async with self._patience():
+                done = await inject(fault, self._system, self._rng, self._injected.values())
+        except NobodyToHit as left:
+            self._obey(self._driver.missed(number, f"left out: {left}", self._now()))
+        except OutOfControl:
+            raise
+        except _MISSES as error:
+            self._obey(self._driver.missed(number, f"failed: {_told(error)}", self._now()))
+        else:
+            self._injected[number] = done
+            told = self._driver.injected(number, done.kind, done.nodes, done.detail, self._now())
+            self._obey(told)
+
+    async def _undo(self, number: int) -> None:
+        """Undo one fault; tell the driver what effect it has had, or why undoing failed."""
+        if number not in self._injected:
+            return
+        try:
+            async with self._patience():
+                did = await undo(self._injected[number], self._system)
+        except OutOfControl:
+            raise
+        except _MISSES as error:
+            self._obey(
+                self._driver.noted(f"undoing fault {number} failed: {_told(error)}", self._now())
+            )
+        else:
+            del self._injected[number]
+            self._obey(self._driver.undone(number, did.words, self._now(), did.effect))
+
+    async def _heal(self) -> str:
+        try:
+            async with self._patience():
+                return await heal_all(self._system)
+        except TimeoutError as error:
+            return f"healing failed: {_told(error)}"
+        except ExceptionGroup as group:
+            for each in group.exceptions:
+                if isinstance(each, OutOfControl) or not isinstance(each, _MISSES):
+                    raise each from each.__cause__
+            return f"healing failed: {'; '.join(map(_told, group.exceptions))}"
+
+
+def _told(error: BaseException) -> str:
+    """Return the message of ``error``; a timeout has none, so fall back on "it took too long"."""
+    return str(error) or "it took too long"

@@ -1,0 +1,187 @@
+"""Turn the options of a run into its faults and its driver, for live and simulated runs alike."""
+
+from __future__ import annotations
+
+from itertools import chain
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.driver.driver import Driver, FaultTime
+from hearsay.driver.options import PATIENCE, DriverOptions
+from hearsay.errors import BadInput
+from hearsay.histories.op import Nanos
+from hearsay.judging.asked import checkers_of
+from hearsay.limits import not_one_of
+from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, UnknownFault
+from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.fitting import check_fits
+from hearsay.nemesis.kinds import ANY_CLOCK, ANY_FILES, ANY_LINES, ANY_SYSTEM, KINDS
+from hearsay.nemesis.plan import Pace, plan
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import ALL, GivenOptions, RunOptions
+from hearsay.runs.record import Script
+from hearsay.runs.resolve import check_options, clients_of
+from hearsay.runs.schedule_file import load_schedule
+from hearsay.seeds import derive
+from hearsay.system_under_test import names
+from hearsay.system_under_test.gossip_raft.core.client_session import SessionTimeouts
+from hearsay.system_under_test.names import MS
+from hearsay.workloads.base import Workload
+from hearsay.workloads.client_options import TXN_BURST
+from hearsay.workloads.generators.base import Generator, Stagger
+from hearsay.workloads.generators.base import Sequence as Calls
+from hearsay.workloads.generators.draws import draws_from
+from hearsay.workloads.generators.scripted import Scripted
+
+GRACE_MS: Final = 1000
+"""The driver waits this much longer for a call than the client of Hearsay's own cluster does.
+
+So the client times out first, and its more informative error goes into the history.
+"""
+
+ALL_AT_ONCE: Final = 3
+"""The default limit on simultaneous faults with ``--faults all``."""
+
+FAULTS_OF_ONE_NODE: Final = ("kill", "pause")
+"""The default faults for a single node, which has no links to partition."""
+
+
+def plan_faults(
+    config: RunOptions, *, pace: Pace | None = None, leader_first: bool = True
+) -> Schedule:
+    """Return the schedule of faults for a run, drawn from its seed or read from its file.
+
+    Raises:
+        BadInput: A kind of fault is unknown, or impossible in this cluster or time; or the
+            schedule file is wrong.
+    """
+    if config.schedule is not None:
+        return load_schedule(config.schedule, node_names(config))
+    kinds, at_once = _kinds(config), config.at_once
+    if at_once is None:
+        at_once = ALL_AT_ONCE if ALL in config.faults else 1
+    nodes = node_names(config)
+    until = names.Nanos(int(config.time_s * 1e9))
+    try:
+        planned = plan(
+            derive(config.seed, "nemesis"),
+            kinds,
+            nodes,
+            until,
+            pace=pace,
+            leader_first=leader_first,
+            at_once=at_once,
+        )
+        check_fits(planned, nodes)
+    except UnknownFault as error:
+        raise BadInput(f"--faults: {not_one_of(error.kind, _suffered(config))}") from error
+    except (ImpossiblePlan, MalformedSchedule) as error:
+        raise BadInput(f"--faults: {error}") from error
+    return planned
+
+
+def _kinds(config: RunOptions) -> tuple[str, ...]:
+    """Return the requested fault kinds, with "all" expanded.
+
+    Raises ``BadInput`` for a kind that a user's own system does not support.
+    """
+    suffered = _suffered(config)
+    for kind in config.faults:
+        if kind in KINDS and kind not in suffered:
+            raise BadInput(
+                f"--faults: {not_one_of(kind, suffered)} (your own system supports no other faults)"
+            )
+    everything = KINDS if config.system is None else ANY_SYSTEM
+    named = ((kind,) if kind != ALL else everything for kind in config.faults)
+    return tuple(chain.from_iterable(named))
+
+
+def _suffered(config: RunOptions) -> tuple[str, ...]:
+    """Return the kinds of faults that the system under test supports."""
+    if config.system is None:
+        return KINDS
+    return (*ANY_SYSTEM, *ANY_CLOCK, *ANY_LINES, *ANY_FILES)
+
+
+def live_options(seed: int, given: GivenOptions) -> RunOptions:
+    """Return the options of a live run; those that are not ``given`` have their defaults.
+
+    Raises:
+        BadInput: An option is wrong; the message names the option.
+    """
+    if given.get("nodes") == 1 and "faults" not in given:
+        given = {**given, "faults": FAULTS_OF_ONE_NODE}
+    chosen = scheduled(RunOptions(seed=seed, **given))
+    check_options(chosen)
+    checkers_of(chosen)
+    plan_faults(chosen)
+    return chosen
+
+
+def node_names(config: RunOptions) -> tuple[names.NodeId, ...]:
+    """Return the names of all nodes: n0, n1 and so on."""
+    return tuple(names.NodeId(f"n{number}") for number in range(config.nodes))
+
+
+def scheduled(config: RunOptions) -> RunOptions:
+    """Return ``config`` with the kinds of faults taken from the file ``config.schedule``, if any.
+
+    The run is also lengthened if it would end before that schedule does.
+
+    Raises:
+        BadInput: The file is wrong.
+    """
+    if config.schedule is None:
+        return config
+    steps = load_schedule(config.schedule, node_names(config)).steps
+    kinds = dict.fromkeys(kind_of(step.fault) for step in steps[:-1])
+    time_s = max(config.time_s, steps[-1].at_ns / 1e9)
+    return replace(config, faults=tuple(kinds), time_s=time_s)
+
+
+def driver_of(
+    config: RunOptions,
+    workload: Workload,
+    schedule: Schedule,
+    *,
+    settle_max: Nanos = PATIENCE,
+    script: Script | None = None,
+) -> Driver:
+    """Return the driver of a new run; a ``script`` replaces the workload's generator."""
+    grace_ms = GRACE_MS if config.system is None else 0
+    return Driver(
+        DriverOptions(
+            concurrency=config.concurrency,
+            nodes_count=config.nodes,
+            time_limit=Nanos(int(config.time_s * 1e9)),
+            operation_timeout=Nanos((config.operation_timeout_ms + grace_ms) * MS),
+            settle_max=settle_max,
+            reconnect_ops=clients_of(config).reconnect_ops,
+        ),
+        _drawn(config, workload) if script is None else Scripted(script.calls),
+        workload.final_generator if script is None or script.final_reads else lambda _: Calls(()),
+        [FaultTime(Nanos(s.at_ns), Nanos(s.duration_ns)) for s in schedule.steps[:-1]],
+    )
+
+
+def _drawn(config: RunOptions, workload: Workload) -> Generator:
+    # Transactions conflict only in users' systems: our own cluster executes them one at a time.
+    can_conflict = config.system is not None and any(
+        isinstance(checker, TransactionChecker) for checker in workload.checkers()
+    )
+    return Stagger(
+        Nanos(max(1, int(1e9 / config.rate_hz))),
+        draws_from(config.stream("pace")),
+        workload.generator(config.stream("workload")),
+        burst=clients_of(config).burst or (TXN_BURST if can_conflict else 1),
+    )
+
+
+def session_timeouts(config: RunOptions) -> SessionTimeouts:
+    """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
+    return SessionTimeouts(
+        attempt=names.Nanos(config.operation_timeout_ms * MS // 2),
+        operation=names.Nanos(config.operation_timeout_ms * MS),
+    )

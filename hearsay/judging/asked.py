@@ -1,0 +1,110 @@
+"""Choose the checkers of a run from the guarantee that the system claims or the user requests."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.checker.base import Checker
+from hearsay.checker.consistency_models import IMPLIES, UNTESTED, model_named
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.weaker.conditions import Condition
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.errors import BadInput
+from hearsay.judging.question import (
+    CONDITIONS,
+    LINEARIZABLE,
+    NOTHING_ASKED,
+    CheckOptions,
+    as_asked,
+    weaker,
+)
+from hearsay.runs.options import RunOptions
+from hearsay.runs.resolve import workload_of
+
+_SERIAL: Final[Mapping[str, str]] = {
+    LINEARIZABLE: "strict-serializable",
+    Condition.SEQUENTIAL.value: "strong-session-serializable",
+}
+"""Maps a single-object consistency condition to the equivalent isolation level of transactions."""
+
+_SINGLE: Final[Mapping[str, str]] = {
+    **{model: condition for condition, model in _SERIAL.items()},
+    "strong-snapshot-isolation": LINEARIZABLE,
+    "strong-session-snapshot-isolation": Condition.SEQUENTIAL.value,
+}
+"""Maps an isolation level to what it guarantees for single objects, such as linearizability."""
+
+
+def checkers_of(config: RunOptions) -> tuple[Checker, ...]:
+    """Return the checkers of a run's workload, set to check the guarantee that its options name.
+
+    Raises:
+        BadInput: There is no such workload, condition or model, or they do not fit together.
+    """
+    models = () if config.consistency_model is None else (config.consistency_model,)
+    asked = CheckOptions(condition=weaker(config.condition), consistency_models=models)
+    if asked.condition == Condition.BOUNDED_STALENESS.value:
+        raise BadInput(
+            "--condition: bounded-staleness needs a bound, which cannot be set for a run;"
+            " check the run's journal afterwards"
+            " with 'hearsay check FILE --condition bounded-staleness --staleness-max SECONDS'"
+        )
+    checkers = workload_of(config).checkers()
+    if asked == NOTHING_ASKED:
+        return checkers
+    known = [name for name in CONDITIONS if name != Condition.BOUNDED_STALENESS.value]
+    return tuple(as_asked(config.workload, checker, asked, known) for checker in checkers)
+
+
+def with_promise(config: RunOptions, promise: str) -> RunOptions:
+    """Return ``config`` with the condition or consistency model that the system promises.
+
+    Options that the user has set overrule the promise.
+
+    Args:
+        config: The options as they were typed.
+        promise: A guarantee for single objects ("sequential") or for transactions
+            ("snapshot-isolation"); "" means the strictest one.
+
+    Raises:
+        BadInput: The guarantee is unknown, or does not apply to this workload.
+    """
+    if not promise or config.condition or config.consistency_model:
+        return config
+    condition = promise if promise in CONDITIONS else None
+    model = None
+    if condition is None:
+        try:
+            model = model_named(promise)
+        except KeyError:
+            known = ", ".join((*CONDITIONS, *IMPLIES))
+            raise BadInput(
+                f"--system: your system promises {promise!r}, which is not a known guarantee;"
+                f" use one of {known}"
+            ) from None
+    for checker in workload_of(config).checkers():
+        match checker:
+            case TransactionChecker(models=models):
+                wanted = _SERIAL.get(promise) or model
+                if wanted is None or wanted in UNTESTED:
+                    raise _says_nothing(config, promise, "transactions", "register")
+                return config if models == (wanted,) else replace(config, consistency_model=wanted)
+            case LinearizabilityChecker():
+                wanted = condition or _SINGLE.get(model or "")
+                if wanted is None:
+                    raise _says_nothing(config, promise, "single objects", "mini")
+                return config if wanted == LINEARIZABLE else replace(config, condition=wanted)
+            case _:
+                pass
+    return config
+
+
+def _says_nothing(config: RunOptions, promise: str, about: str, fitting: str) -> BadInput:
+    option = "--consistency-model" if about == "transactions" else "--condition"
+    return BadInput(
+        f"--workload {config.workload}: the system promises {promise}, which says nothing about"
+        f" {about}; try --workload {fitting}, or use {option} to choose what to check"
+    )

@@ -1,0 +1,69 @@
+"""Run checkers, and turn a crash of one into an inconclusive verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+
+from hearsay.checker.answers import check_answers
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.faults import check_faults
+from hearsay.checker.initial_state import check_from_initial_state
+from hearsay.checker.liveness import check_liveness
+from hearsay.checker.moments import in_time
+from hearsay.checker.verdict import Cause, Inconclusive, Verdict
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Event, Opened
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.history import History
+from hearsay.judging.ending import with_ending
+
+
+def judge(checker: Checker, history: History, budget: Budget) -> Verdict:
+    """Return the verdict of ``checker``; if it crashes, the verdict is inconclusive.
+
+    Raises:
+        BadInput: The history has calls that the checker's model does not know.
+    """
+
+    def check() -> Verdict:
+        verdict = check_from_initial_state(checker, history, budget)
+        return in_time(with_ending(verdict, checker, history), history)
+
+    try:
+        return guarded(check)
+    except ForeignCall as error:
+        raise BadInput(str(error)) from error
+
+
+def guarded(check: Callable[[], Verdict]) -> Verdict:
+    """Return the verdict of ``check``; if it crashes, the verdict is inconclusive.
+
+    Raises:
+        ForeignCall: The history has calls that the checker's model does not know.
+    """
+    try:
+        return check()
+    except ForeignCall:
+        raise
+    except Exception as error:  # noqa: BLE001  A checker that crashes has proven nothing.
+        return Inconclusive(Cause.CHECKER_CRASHED, f"{type(error).__name__}: {error}")
+
+
+def checks_of_journal(
+    events: Sequence[Event], history: History, traces: Mapping[str, Sequence[NodeEvent]]
+) -> dict[str, Callable[[], Verdict]]:
+    """Return the checks that every run gets whatever its workload, as functions keyed by name.
+
+    Args:
+        history: The operations and faults in the journal ``events``.
+        traces: The events that each node recorded, if any.
+    """
+    checks: dict[str, Callable[[], Verdict]] = {
+        "answers": lambda: in_time(check_answers(history), history),
+        "liveness": partial(check_liveness, events, traces),
+    }
+    if any(isinstance(event, Opened) and event.faults for event in events[:1]):
+        checks["faults"] = partial(check_faults, events)
+    return {name: partial(guarded, check) for name, check in checks.items()}

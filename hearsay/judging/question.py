@@ -1,0 +1,366 @@
+"""Choose the checkers of a history by the model or workload that the user names."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from hearsay.checker.base import Checker, Model, has_values
+from hearsay.checker.consistency_models import ALIASES, IMPLIES, model_named
+from hearsay.checker.linearizability.check import Each, KeyVerdict, LinearizabilityChecker
+from hearsay.checker.linearizability.weaker.conditions import (
+    Condition,
+    NoSuchCondition,
+    WeakerChecker,
+)
+from hearsay.checker.models.catalogue import FORMS, MODELS
+from hearsay.checker.models.nondeterministic import as_model
+from hearsay.checker.transactions.checker import WORKLOADS as KINDS
+from hearsay.checker.transactions.checker import KeyAssumptions, TransactionChecker
+from hearsay.checker.vacuity import VacuityChecker
+from hearsay.errors import BadInput
+from hearsay.histories.beginning import first_seen, with_beginning
+from hearsay.histories.call import Value
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.formats.form import Form
+from hearsay.histories.formats.forms.absent import NilIsAbsent
+from hearsay.histories.history import History
+from hearsay.limits import not_one_of
+from hearsay.workloads.errors import BadOption
+from hearsay.workloads.peers import PEERS, meant_by
+
+DEFAULT_MODEL: Final = "cas-register"
+LINEARIZABLE: Final = "linearizable"
+CONDITIONS: Final = (LINEARIZABLE, *(condition.value for condition in Condition))
+CONDITIONS_OF_ALL: Final = (LINEARIZABLE, Condition.SEQUENTIAL.value)
+"""The consistency conditions that can be checked for every model, not only for registers."""
+UNKNOWN: Final = "unknown"
+"""The value of ``--initial`` that allows the objects to begin in any state."""
+
+Contents: TypeAlias = Mapping[str, Value] | Value
+"""The initial values of objects: a map from key to value, or one value that all keys share."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckOptions:
+    """The options for judging a history, as the user typed them.
+
+    Attributes:
+        model: A sequential model; never together with ``workload``.
+        workload: The name of the workload that made the history: Hearsay's name for it, or that of
+            another tool such as Maelstrom.
+        options: Options of the workload, each "NAME=VALUE".
+        initial: The initial contents of objects, as JSON, or "unknown".
+        condition: "linearizable", or a weaker condition; ``None`` if the user named none.
+        staleness_max_seconds: The staleness that a read may have, for bounded staleness.
+        jobs: The number of keys that are searched in parallel.
+        consistency_models: The isolation that transactions must have, such as "serializable".
+        sequential_keys, linearizable_keys: True if the transaction checker may assume that each key
+            by itself is sequentially consistent, or linearizable.
+    """
+
+    model: str | None = None
+    workload: str | None = None
+    options: tuple[str, ...] = ()
+    initial: str | None = None
+    condition: str | None = None
+    staleness_max_seconds: float | None = None
+    jobs: int = 1
+    consistency_models: tuple[str, ...] = ()
+    sequential_keys: bool = False
+    linearizable_keys: bool = False
+
+    @property
+    def of_transactions(self) -> tuple[str, ...]:
+        """Return the names of the transaction-only options that the user has set."""
+        given = {
+            "--consistency-model": self.consistency_models,
+            "--sequential-keys": self.sequential_keys,
+            "--linearizable-keys": self.linearizable_keys,
+        }
+        return tuple(option for option, value in given.items() if value)
+
+
+NOTHING_ASKED: Final = CheckOptions()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Question:
+    """A specification of how to judge a history: its checkers, input form and initial values.
+
+    Attributes:
+        name: A label for messages, in the form of an option, such as "--model register".
+        form: The form in which other tools write such histories.
+        checkers: The checkers that judge it.
+        is_default: True if neither the user nor the file named a model or a workload.
+        is_run: True if the history is a run's journal, and is judged by that run's own workload and
+            options.
+        initial: The initial contents of objects; ``None`` if they began empty.
+        is_initial_unknown: True if ``initial`` is ignored, and the objects may begin in any state.
+    """
+
+    name: str
+    form: Form
+    checkers: tuple[Checker, ...]
+    is_default: bool = False
+    is_run: bool = False
+    initial: Contents = None
+    is_initial_unknown: bool = False
+
+    def from_beginning(self, checker: Checker) -> Checker:
+        """Return ``checker``, made to try all initial states if the true one is unknown."""
+        if not self.is_initial_unknown:
+            return checker
+        from hearsay.checker.unknown_beginning import FromAnyBeginning  # noqa: PLC0415  Slow.
+
+        vocabulary = self.form.vocabulary
+        return FromAnyBeginning(checker, vocabulary.functions | vocabulary.steps)
+
+    def begun(self, history: History) -> History:
+        """Return ``history`` with its initial state, or with a likely one if that is unknown.
+
+        Raises:
+            BadInput: An initial value does not suit its object.
+        """
+        contents = first_seen(history) if self.is_initial_unknown else self.initial
+        if contents is None or contents == {}:
+            return history
+        vocabulary = self.form.vocabulary
+        try:
+            return with_beginning(history, contents, vocabulary.functions | vocabulary.steps)
+        except ValueError as error:
+            raise BadInput(f"--initial: {error}") from error
+
+
+def question_of(asked: CheckOptions, opened: Opened | None = None) -> Question:
+    """Return how to judge a history, given the user's options.
+
+    Args:
+        asked: The options that the user typed.
+        opened: The first event of a Hearsay journal.  ``None`` for a file of another tool, which
+            is judged as that tool would judge it.
+
+    Raises:
+        BadInput: A name is unknown, or options exclude each other.
+    """
+    if asked.workload is not None and asked.model is not None:
+        raise BadInput("--workload and --model: give only one of them")
+    if asked.jobs < 1:
+        raise BadInput(f"--jobs: {asked.jobs} is too small; it must be at least 1")
+    is_bound = asked.condition == Condition.BOUNDED_STALENESS.value
+    if asked.staleness_max_seconds is not None and not is_bound:
+        raise BadInput(f"--staleness-max needs --condition {Condition.BOUNDED_STALENESS.value}")
+    journaled = "" if opened is None else opened.workload
+    name = asked.workload or asked.model or journaled or DEFAULT_MODEL
+    # Some names belong to both a model and a workload.
+    may_be_model = asked.workload is None and (asked.model is not None or not journaled)
+    if may_be_model and name in MODELS and not asked.of_transactions:
+        question = replace(_by_model(name, asked), is_default=asked.model is None)
+        return _begun_with(asked, question)
+    return _begun_with(asked, _by_workload(name, asked, opened))
+
+
+def _begun_with(asked: CheckOptions, question: Question) -> Question:
+    """Return ``question`` with the objects' initial values set from ``--initial``, if given."""
+    if asked.initial is None or question.name == f"--model {SEMAPHORE}":
+        return question
+    if asked.initial == UNKNOWN:
+        return replace(question, initial=None, is_initial_unknown=True)
+    initial = _initial(asked.initial)
+    if initial is None:
+        # The user says that objects began empty, so a read of nil means "absent", not "unknown".
+        return replace(question, initial=None, form=NilIsAbsent(question.form))
+    return replace(question, initial=initial)
+
+
+SEMAPHORE: Final = "semaphore"
+"""The only model whose initial value is a number of permits rather than stored contents."""
+
+
+_CONTENTS: Final[msgspec.json.Decoder[dict[str, Value] | Value]] = msgspec.json.Decoder(
+    dict[str, Value] | Value
+)
+
+
+def _initial(text: str) -> Contents:
+    try:
+        return _CONTENTS.decode(text)
+    except msgspec.DecodeError as error:
+        raise BadInput(
+            f"--initial: {text!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
+        ) from error
+
+
+def renamed_by(texts: Iterable[str]) -> dict[str, str]:
+    """Parse options like ``--rename broadcast=add`` into a map from old to new function names.
+
+    Raises:
+        BadInput: A text does not have that form, or a function is renamed twice.
+    """
+    renamed: dict[str, str] = {}
+    for text in texts:
+        name, equals, meant = text.partition("=")
+        if not (name and equals and meant):
+            raise BadInput(f"--rename: {text!r} does not have the form NAME=NAME")
+        if name in renamed:
+            raise BadInput(f"--rename: {name} is given twice")
+        renamed[name] = meant
+    return renamed
+
+
+# --- models ------------------------------------------------------------------------
+
+
+def _by_model(name: str, asked: CheckOptions) -> Question:
+    if asked.options:
+        raise BadInput("--option needs --workload")
+    permits = _initial(asked.initial) if name == SEMAPHORE and asked.initial else None
+    if isinstance(permits, Mapping | tuple):
+        raise BadInput(f"--initial: the initial value of a {SEMAPHORE} is a number of permits")
+    try:
+        model = MODELS[name](permits)
+    except ValueError as error:
+        raise BadInput(f"--initial: {error}") from error
+    return Question(name=f"--model {name}", form=FORMS[name], checkers=(_condition(asked, model),))
+
+
+def _condition(
+    asked: CheckOptions, model: Model[Any], known: Sequence[str] = CONDITIONS
+) -> Checker:
+    """Return the checker of ``asked.condition`` (by default linearizability) for ``model``."""
+    name = asked.condition or LINEARIZABLE
+    if name not in CONDITIONS:
+        fitting = known if has_values(model) else CONDITIONS_OF_ALL
+        raise BadInput(f"--condition: {not_one_of(name, fitting)}")
+    if name == LINEARIZABLE:
+        return LinearizabilityChecker(model, each=_each(asked.jobs))
+    condition = Condition(name)
+    if condition is not Condition.SEQUENTIAL and not has_values(model):
+        raise BadInput(f"--condition: {NoSuchCondition(condition, model.name)}")
+    staleness_max_ns = round((asked.staleness_max_seconds or 0) * 1e9)
+    return WeakerChecker(model, condition, staleness_max_ns=staleness_max_ns)
+
+
+def _each(jobs: int) -> Each:
+    """Return a ``map``-like function that checks keys in ``jobs`` threads; plain ``map`` for 1."""
+    if jobs == 1:
+        return map
+
+    def in_threads(judge: Callable[[str], KeyVerdict], keys: Iterable[str]) -> Iterable[KeyVerdict]:
+        from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415  Few checks need it.
+
+        with ThreadPoolExecutor(jobs) as pool:
+            return list(pool.map(judge, keys))
+
+    return in_threads
+
+
+# --- workloads ---------------------------------------------------------------------
+
+
+def _by_workload(name: str, asked: CheckOptions, opened: Opened | None) -> Question:
+    # The catalogue is slow to import, and checks by model do not need it.
+    from hearsay.workloads import catalogue  # noqa: PLC0415
+
+    peer = meant_by(name, theirs=opened is None)
+    if peer.workload not in catalogue.WORKLOADS:
+        if asked.model is not None:
+            raise BadInput(f"--model: {not_one_of(name, MODELS)}")
+        known = dict.fromkeys((*catalogue.WORKLOADS, *PEERS))
+        where = "--workload" if asked.workload is not None else "the workload of the journal"
+        raise BadInput(f"{where}: {not_one_of(name, known)}")
+    is_run = opened is not None and opened.workload == peer.workload
+    settings = dict(peer.settings)
+    if opened is not None and is_run:
+        settings |= opened.options
+        asked = _as_in_run(asked, opened)
+    try:
+        typed = catalogue.settings(peer.workload, asked.options)
+        for setting in typed:
+            if not catalogue.is_judged_by(peer.workload, setting):
+                raise BadInput(
+                    f"--option {setting}: it tells the clients of a run what to do, and does not"
+                    " change how a history is judged; leave it out"
+                )
+        settings |= typed
+        chosen = catalogue.workload(peer.workload, settings)
+    except BadOption as error:
+        raise BadInput(f"--option: {error}") from error
+    # Skip the vacuity check for other histories: its minimum counts fit only our own runs.
+    judges = [each for each in chosen.checkers() if is_run or not isinstance(each, VacuityChecker)]
+    return Question(
+        name=f"--workload {name}",
+        form=chosen.form,
+        checkers=tuple(as_asked(name, each, asked) for each in judges),
+        is_run=is_run,
+        initial=peer.initial,
+    )
+
+
+def _as_in_run(asked: CheckOptions, opened: Opened) -> CheckOptions:
+    """Return ``asked``, using the journal's condition and consistency model as defaults."""
+    condition = asked.condition
+    if condition is None and isinstance(opened.condition, str):
+        condition = weaker(opened.condition)
+    models = asked.consistency_models
+    if not models and isinstance(opened.consistency_model, str):
+        models = (opened.consistency_model,)
+    return replace(asked, condition=condition, consistency_models=models)
+
+
+def weaker(condition: str | None) -> str | None:
+    """Return ``condition``, or ``None`` if it is the default, "linearizable"."""
+    return None if condition == LINEARIZABLE else condition
+
+
+def as_asked(
+    name: str, checker: Checker, asked: CheckOptions, known: Sequence[str] = CONDITIONS
+) -> Checker:
+    """Return ``checker``, changed to check the condition or isolation level in ``asked``.
+
+    ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
+    """
+    match checker:
+        case VacuityChecker():
+            return checker
+        case TransactionChecker():
+            return _of_transactions(checker, asked)
+        case _ if asked.of_transactions:
+            raise BadInput(
+                f"{asked.of_transactions[0]} needs a workload of general transactions, such as"
+                f" --workload append, not {name}"
+            )
+        case LinearizabilityChecker(model=model):
+            return _condition(asked, as_model(model), known)
+        case _ if asked.condition is not None:
+            raise BadInput(f"--workload {name} has its own condition; leave out --condition")
+        case _:
+            return checker
+
+
+def _of_transactions(checker: TransactionChecker, asked: CheckOptions) -> Checker:
+    if asked.condition is not None:
+        raise BadInput(
+            "--condition is for single objects; for transactions use --consistency-model"
+        )
+    if (asked.sequential_keys or asked.linearizable_keys) and KINDS[checker.workload].lists:
+        raise BadInput(
+            "--sequential-keys and --linearizable-keys are only for registers: reads of lists show "
+            "the order of writes anyway"
+        )
+    assumed = KeyAssumptions(
+        sequential_keys=asked.sequential_keys, linearizable_keys=asked.linearizable_keys
+    )
+    models = tuple(map(_consistency_model, asked.consistency_models)) or checker.models
+    return replace(checker, models=models, assumed=assumed)
+
+
+def _consistency_model(name: str) -> str:
+    try:
+        return model_named(name)
+    except KeyError:
+        known = (*IMPLIES, *ALIASES)
+        raise BadInput(f"--consistency-model: {not_one_of(name, known)}") from None

@@ -1,0 +1,111 @@
+"""Warn when a live run tested less than its options suggest.  Warnings never change a verdict."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from hearsay.histories.call import Ok
+from hearsay.histories.cluster.event import MAIN_PHASE, Completed, Event, Invoked, Note
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import SECOND
+from hearsay.histories.quantities import counted
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import RunRecord
+
+RECOVERY_NS: Final = 2 * SECOND
+"""A fault excuses missing answers for this long after its end, and for one time-out more."""
+
+UNDOING_NS: Final = SECOND // 4
+"""A fault may be over this long before its end is confirmed, so answers by then prove nothing."""
+
+RATE_SHARE_MIN: Final = 0.8
+CHANCE: Final = 6
+"""Chance explains a lack of this many times the square root of the expected number of calls."""
+
+
+class _Span(NamedTuple):
+    began: int
+    ended: int
+
+
+class _Call(NamedTuple):
+    began: int
+    end: Completed
+
+
+def shortfalls(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
+    """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
+
+    Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
+    """
+    marks = [e.time for e in events if isinstance(e, Note) and e.text.startswith(MAIN_PHASE)]
+    if record.world is not None or len(marks) < 2:
+        return []
+    config, main = record.config, _Span(marks[0], marks[1])
+    began = {e.op: e.time for e in events if isinstance(e, Invoked) and e.time <= main.ended}
+    calls = [_Call(began[e.op], e) for e in events if isinstance(e, Completed) and e.op in began]
+    calm = list(_between(history.faults, main, config.operation_timeout_ms * SECOND // 1000))
+    undisturbed = [call for call in calls if any(a <= call.began <= b for a, b in calm)]
+    return [
+        *_missed_rate(config, len(undisturbed), sum(b - a for a, b in calm) / SECOND),
+        *_silent_nodes(config, calls, undisturbed),
+        *_standstill(history.suffered, calls),
+    ]
+
+
+def _between(faults: Sequence[FaultWindow], main: _Span, timeout: int) -> Iterator[_Span]:
+    """Yield the parts of ``main`` in which a call can begin without being affected by a fault."""
+    began = main.began
+    for fault in sorted(faults, key=lambda fault: fault.began):
+        if began < (ended := min(fault.began - timeout, main.ended)):
+            yield _Span(began, ended)
+        began = max(began, fault.ended + timeout + RECOVERY_NS)
+    if began < main.ended:
+        yield _Span(began, main.ended)
+
+
+def _missed_rate(config: RunOptions, made: int, seconds: float) -> Iterator[str]:
+    expected = config.rate_hz * seconds
+    if made < min(RATE_SHARE_MIN * expected, expected - CHANCE * math.sqrt(expected)):
+        yield (
+            f"the rate was missed: clients made {made / seconds:,.0f} calls a second while no fault"
+            f" was active, not {config.rate_hz:,.0f}; raise --concurrency, or lower --rate"
+        )
+
+
+def _silent_nodes(
+    config: RunOptions, calls: Sequence[_Call], undisturbed: Sequence[_Call]
+) -> Iterator[str]:
+    asked = Counter(call.end.node for call in calls)
+    answered = {call.end.node for call in calls if isinstance(call.end.outcome, Ok)}
+    unexcused = {call.end.node for call in undisturbed}
+    for node in (f"n{number}" for number in range(config.nodes)):
+        if node in unexcused - answered:
+            ends = (call.end for call in calls if call.end.node == node)
+            reasons = Counter(e.outcome.reason for e in ends if not isinstance(e.outcome, Ok))
+            yield (
+                f"{node} answered nothing: none of its {counted(asked[node], 'call')} succeeded"
+                f" (most often: {reasons.most_common(1)[0][0]})"
+            )
+        elif not asked[node] and config.concurrency < config.nodes:
+            yield f"{node} answered nothing: no client asked it; raise --concurrency"
+
+
+def _standstill(faults: Sequence[FaultWindow], calls: Sequence[_Call]) -> Iterator[str]:
+    spans = [_Span(fault.began, fault.ended - UNDOING_NS) for fault in faults]
+    tried = 0
+    for began, end in calls:
+        for span in spans:
+            if span.began <= began <= span.ended:
+                if isinstance(end.outcome, Ok) and end.time <= span.ended:
+                    return
+                tried += 1
+                break
+    if tried:
+        yield (
+            f"nothing succeeded during the faults ({counted(tried, 'call')} tried), so only the"
+            " recovery from them was tested"
+        )

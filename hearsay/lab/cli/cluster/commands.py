@@ -1,0 +1,139 @@
+"""``hearsay cluster``: run and change a cluster by hand."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from hearsay.cli.completion import complete_bug
+from hearsay.cli.options import JsonOption
+
+app = typer.Typer(
+    help="Run and change a cluster by hand.", no_args_is_help=True, rich_markup_mode=None
+)
+
+ClusterConfiguration = Annotated[
+    Path | None,
+    typer.Option(
+        help="Configuration file of the cluster; default: cluster-configuration.json in --data, "
+        "or in the current directory."
+    ),
+]
+ClusterData = Annotated[Path, typer.Option(help="Directory for the cluster's data and logs.")]
+Rebuild = Annotated[
+    bool, typer.Option("--rebuild", help="Restore a node's lost or damaged data from other nodes.")
+]
+CLUSTER_DATA = Path("cluster-data")
+
+
+@app.command("up")
+def cluster_up(
+    nodes: Annotated[int, typer.Option(help="Number of nodes, 1 to 9.")] = 3,
+    configuration: Annotated[
+        Path | None,
+        typer.Option(help="Run the cluster that this cluster-configuration.json describes."),
+    ] = None,
+    gateway_port: Annotated[
+        int, typer.Option(help="Port of the gateway on 127.0.0.1; 0: any free port.")
+    ] = 8000,
+    data: ClusterData = CLUSTER_DATA,
+    bug: Annotated[
+        str | None,
+        typer.Option(
+            help="Run nodes with this deliberate bug ('hearsay run --bug list').",
+            autocompletion=complete_bug,
+        ),
+    ] = None,
+    tls: Annotated[bool, typer.Option("--tls", help="Use mutual TLS on every link.")] = False,
+    rebuild: Rebuild = False,
+) -> None:
+    """Start a cluster and its HTTP gateway; Ctrl-C stops both."""
+    from hearsay.lab.cli.cluster.up import up
+
+    raise typer.Exit(up(nodes, configuration, gateway_port, data, bug, tls=tls, rebuild=rebuild))
+
+
+@app.command("node")
+def cluster_node(
+    name: Annotated[str, typer.Argument(help="Name of the node in the configuration file.")],
+    configuration: ClusterConfiguration = None,
+    data: ClusterData = CLUSTER_DATA,
+    rebuild: Rebuild = False,
+) -> None:
+    """Start one node of a cluster; Ctrl-C stops it."""
+    from hearsay.lab.cli.cluster.up import run_node
+
+    raise typer.Exit(run_node(name, configuration, data, rebuild=rebuild))
+
+
+@app.command("gateway")
+def cluster_gateway(
+    configuration: ClusterConfiguration = None, data: ClusterData = CLUSTER_DATA
+) -> None:
+    """Start the HTTP gateway of a cluster; Ctrl-C stops it."""
+    from hearsay.lab.cli.cluster.up import run_gateway
+
+    raise typer.Exit(run_gateway(configuration, data))
+
+
+@app.command("status")
+def cluster_status(
+    data: ClusterData = CLUSTER_DATA,
+    configuration: ClusterConfiguration = None,
+    watch: Annotated[bool, typer.Option("--watch", help="Update the table until Ctrl-C.")] = False,
+    json: JsonOption = False,
+) -> None:
+    """Show role, term, log and lag of every node.
+
+    Exit code 4 means that no node answered.
+    """
+    from hearsay.lab.cli.cluster.status import status
+
+    raise typer.Exit(status(data, configuration, watch=watch, as_json=json))
+
+
+@app.command("add")
+def cluster_add(
+    name: Annotated[str, typer.Argument(help="Name of the new node.")],
+    configuration: ClusterConfiguration = None,
+    data: ClusterData = CLUSTER_DATA,
+) -> None:
+    """Start one more node and add it to a running cluster.
+
+    The node runs in this terminal until Ctrl-C, and stays a member until it is removed.
+    """
+    from hearsay.lab.cli.cluster.membership import add
+
+    raise typer.Exit(add(name, configuration, data))
+
+
+@app.command("remove")
+def cluster_remove(
+    name: Annotated[str, typer.Argument(help="Name of the node to remove.")],
+    configuration: ClusterConfiguration = None,
+    data: ClusterData = CLUSTER_DATA,
+) -> None:
+    """Remove a node from a running cluster.
+
+    The node's process keeps running, but no longer belongs to the cluster.
+    """
+    from hearsay.lab.cli.cluster.membership import remove
+
+    raise typer.Exit(remove(name, configuration, data))
+
+
+@app.command("transfer")
+def cluster_transfer(
+    name: Annotated[
+        str | None,
+        typer.Argument(help="Name of the new leader; default: the node with the longest log."),
+    ] = None,
+    configuration: ClusterConfiguration = None,
+    data: ClusterData = CLUSTER_DATA,
+) -> None:
+    """Make another node the leader."""
+    from hearsay.lab.cli.cluster.membership import transfer
+
+    raise typer.Exit(transfer(name, configuration, data))

@@ -1,0 +1,189 @@
+"""``hearsay cluster status``: show the state of every node, once or continuously."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import signal
+from collections.abc import AsyncIterator, Mapping
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from rich.live import Live
+from rich.table import Table
+
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.lab.cli.cluster.known import known_cluster
+from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
+from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
+from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
+from hearsay.system_under_test.gossip_raft.runtime.errors import (
+    CodecError,
+    ConfigurationError,
+    NoAnswer,
+    NotConnected,
+)
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from hearsay.system_under_test.gossip_raft.runtime.wire.security import CLIENTS, security_of
+from hearsay.system_under_test.names import NodeId
+
+ASK_TIMEOUT_S: Final = 1.0
+WATCH_INTERVAL_S: Final = 0.5
+
+Statuses = Mapping[NodeId, Status | None]
+
+
+def status(data: Path, configuration: Path | None, *, watch: bool, as_json: bool) -> ExitCode:
+    """Print the state of every node; with ``watch`` repeatedly, until Ctrl-C.
+
+    Returns:
+        ``ENVIRONMENT`` if no node answered the last query, else ``VALID``.
+
+    Raises:
+        BadInput: The configuration file is missing or wrong.
+    """
+    try:
+        known = known_cluster(configuration, data)
+        return asyncio.run(_show(known, watch=watch, as_json=as_json))
+    except ConfigurationError as error:
+        raise BadInput(str(error)) from error
+
+
+async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> ExitCode:
+    stop = asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    console = Terminal()
+    security = security_of(configuration, CLIENTS)
+    connections = Connections(configuration.addresses, configuration.cluster, security)
+    redrawn = Live(console=console, auto_refresh=False) if watch and not as_json else None
+    answered = False
+    try:
+        with redrawn or contextlib.nullcontext():
+            async for statuses in _looks(connections, stop, watch=watch):
+                answered = any(answer is not None for answer in statuses.values())
+                if as_json:
+                    print(as_json_line(statuses), flush=True)
+                elif redrawn is None:
+                    console.print(status_table(statuses))
+                else:
+                    redrawn.update(status_table(statuses), refresh=True)
+    finally:
+        await connections.close()
+    if answered:
+        return ExitCode.VALID
+    if not as_json:
+        console.print(
+            f"no node of {configuration.file} answers; 'hearsay cluster up' starts them",
+            style="red",
+        )
+    return ExitCode.ENVIRONMENT
+
+
+async def has_held_an_election(configuration: Configuration) -> bool:
+    """Return whether any node reports a term above 0."""
+    security = security_of(configuration, CLIENTS)
+    connections = Connections(configuration.addresses, configuration.cluster, security)
+    try:
+        asked = (_ask(connections, node, RequestId(1)) for node in connections.nodes)
+        return any(status and status.term for status in await asyncio.gather(*asked))
+    finally:
+        await connections.close()
+
+
+async def _looks(
+    connections: Connections, stop: asyncio.Event, *, watch: bool
+) -> AsyncIterator[Statuses]:
+    """Yield the status of every node, including nodes that are known only to their peers.
+
+    If ``watch`` is true, repeat until ``stop`` is set.
+    """
+    requests = itertools.count(1)
+    while True:
+        statuses: dict[NodeId, Status | None] = {}
+        while unasked := [node for node in connections.nodes if node not in statuses]:
+            asked = (_ask(connections, node, RequestId(next(requests))) for node in unasked)
+            statuses |= zip(unasked, await asyncio.gather(*asked), strict=True)
+            for answer in statuses.values():
+                if answer is not None:
+                    await connections.learn(answer.membership.addresses)
+        yield statuses
+        if not watch:
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(WATCH_INTERVAL_S):
+                await stop.wait()
+                return
+
+
+async def _ask(connections: Connections, node: NodeId, request: RequestId) -> Status | None:
+    question = Message("status", node, request, Term(0), (), GetStatus())
+    try:
+        answer = await connections.ask(question, ASK_TIMEOUT_S)
+    except (NotConnected, NoAnswer, CodecError):
+        return None
+    return answer.body if isinstance(answer.body, Status) else None
+
+
+def status_table(statuses: Statuses) -> Table:
+    """Return a table with one row for each node.
+
+    A node's lag is the last index of the longest log minus the node's applied index. Learners and
+    removed nodes are marked as such, according to the membership in the newest log.
+    """
+    # Without a box ten columns fit into 80 characters.
+    table = Table(box=None, padding=(0, 2, 0, 0))
+    for name in ("node", "role", "term", "leader", "last", "commit", "applied", "lag", "source"):
+        table.add_column(name)
+    table.add_column("hears")
+    answers = [answer for answer in statuses.values() if answer is not None]
+    # The node with the longest log knows the newest configuration of the cluster.
+    membership = max(answers, key=lambda it: it.last).membership if answers else Membership()
+    longest = max((answer.last.index for answer in answers), default=0)
+    for node, answer in statuses.items():
+        if answer is None:
+            table.add_row(node, "silent", style="red")
+            continue
+        table.add_row(
+            node,
+            _role(node, answer, membership),
+            str(answer.term),
+            answer.leader or "-",
+            f"{answer.last.term}/{answer.last.index}",
+            f"{answer.commit.term}/{answer.commit.index}",
+            str(answer.applied),
+            str(longest - answer.applied),
+            answer.source or "-",
+            ",".join(answer.reachable) or "-",
+            style="bold" if answer.role == "leader" else None,
+        )
+    return table
+
+
+def _role(node: NodeId, status: Status, membership: Membership) -> str:
+    if node in membership.learners:
+        return "learner"
+    return status.role if node in membership.voters else f"{status.role}, left"
+
+
+def as_json_line(statuses: Statuses) -> str:
+    """Return ``{"nodes": {"n0": {...}, "n1": null}}``, with null for a silent node."""
+    nodes = {node: status and _named(status) for node, status in statuses.items()}
+    return msgspec.json.encode({"nodes": nodes}).decode()
+
+
+def _named(value: object) -> object:
+    """Convert ``value`` to JSON-ready data; a ``Position`` becomes a dict rather than a list."""
+    match value:
+        case msgspec.Struct():
+            return {name: _named(part) for name, part in msgspec.structs.asdict(value).items()}
+        case Position():
+            return value._asdict()
+        case tuple():
+            return [_named(part) for part in value]
+        case _:
+            return value

@@ -1,0 +1,237 @@
+"""``hearsay cluster up | node | gateway``: run a cluster, or one part of it, for use by hand."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.files import replace_file, writing
+from hearsay.lab.cli.cluster.known import as_command_errors, known_cluster, secured
+from hearsay.lab.cli.cluster.status import has_held_an_election
+from hearsay.limits import not_a_bug
+from hearsay.operating_system import require_linux
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.cluster import (
+    ClusterProcesses,
+    GatewayProcess,
+    NodeSpec,
+    ReservedPort,
+)
+from hearsay.system_under_test.gossip_raft.runtime.configuration import (
+    FILE_NAME,
+    LOOPBACK,
+    Configuration,
+    load_configuration,
+)
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
+from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
+from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.child import Death
+
+
+def up(
+    nodes: int,
+    configuration: Path | None,
+    gateway_port: int,
+    data: Path,
+    bug: str | None,
+    *,
+    tls: bool = False,
+    rebuild: bool = False,
+) -> ExitCode:
+    """Run a cluster until Ctrl-C, and write its configuration file into ``data``.
+
+    If ``rebuild`` is set, nodes whose data are lost or damaged are rebuilt from the others.
+
+    Raises:
+        BadInput: An option or the configuration file is wrong.
+        EnvironmentFailure: A port is taken, or a process does not start.
+    """
+    require_linux()
+    if bug is not None and bug not in CATALOGUE:
+        raise BadInput(f"--bug: {not_a_bug(bug, CATALOGUE)}")
+    if tls and configuration is not None:
+        raise BadInput('--tls: cannot be used with a configuration file; set "tls" in that file')
+    with writing(data), as_command_errors():
+        data.mkdir(parents=True, exist_ok=True)
+        if configuration is not None:
+            given = load_configuration(configuration)
+            copy = replace(given, file=data / FILE_NAME)
+            if configuration.resolve() != copy.file.resolve():
+                _write(copy)
+            return _run_all(copy, data, bug, rebuild=rebuild)
+        ports = [ReservedPort() for _ in range(nodes)]
+        addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
+        gateway = f"{LOOPBACK}:{gateway_port}"
+        observed = {node: ReservedPort() for node in addresses}
+        chosen = Configuration(
+            data / FILE_NAME,
+            "hand",
+            addresses,
+            gateway,
+            tls=(data / "certificates").resolve() if tls else None,
+            metrics={node: port.address for node, port in observed.items()},
+        )
+        _write(chosen)
+        return _run_all(chosen, data, bug, rebuild=rebuild)
+
+
+def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool) -> ExitCode:
+    """Run one node until Ctrl-C.  Raises the same errors as ``up``.
+
+    A node with no data may have lost its disk, and with it a vote that it cast (PROTOCOL rule 12).
+    So if the cluster has already held an election, such a node catches up before it votes.
+    """
+    require_linux()
+    with writing(data), as_command_errors():
+        known, node = known_cluster(configuration, data), NodeId(name)
+        known.node_config(node)
+        if node not in known.first_members:
+            raise BadInput(f'{known.file}: "members" lacks {node}; use: hearsay cluster add {node}')
+        _secure(known)
+        if not rebuild and not (data / node / IDENTITY).exists():
+            if _mark(data, node).exists():
+                raise BadInput(
+                    f"{data}: {node} has run before, but its data are missing:"
+                    " --rebuild restores them from the other nodes"
+                )
+            rebuild = asyncio.run(has_held_an_election(known))
+            how = "copies the others' data before it votes" if rebuild else "starts as a new node"
+            Terminal().print(f"{node} has no data, so it {how}.")
+        return asyncio.run(_serve(known, data, (node,), rebuild=rebuild))
+
+
+def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
+    """Run the HTTP gateway until Ctrl-C.  Raises the same errors as ``up``."""
+    require_linux()
+    with writing(data), as_command_errors():
+        known = known_cluster(configuration, data)
+        if known.gateway is None:
+            example = '"gateway": {"address": "127.0.0.1:8000"}'
+            raise ConfigurationError(
+                known.file, "gateway", f"is missing; add {example} to this file"
+            )
+        _secure(known)
+        data.mkdir(parents=True, exist_ok=True)
+        return asyncio.run(_serve(known, data, (), with_gateway=True))
+
+
+def _write(chosen: Configuration) -> None:
+    """Write the configuration file; raise ``BadInput`` rather than replace another cluster's."""
+    other = load_configuration(chosen.file).cluster if chosen.file.exists() else chosen.cluster
+    if other != chosen.cluster:
+        raise BadInput(
+            f"{chosen.file}: describes the cluster {other!r}, and would be overwritten; name this"
+            " file to run that cluster, or choose another folder with --data"
+        )
+    replace_file(chosen.file, chosen.encode())
+
+
+def _run_all(known: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:
+    nodes, has_gateway = known.first_members, known.gateway is not None
+    if _is_new(nodes, data, rebuild=rebuild):
+        Terminal().print("The cluster is new and empty.")
+    _secure(known)
+    return asyncio.run(_serve(known, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
+
+
+def _secure(known: Configuration) -> None:
+    """Make the certificates that are missing, and say where they are."""
+    if known.tls is not None:
+        new = "" if known.tls.exists() else "  (new; copy this directory to the other machines)"
+        secured(known)
+        Terminal().print(f"certificates  {known.tls}{new}")
+
+
+def _mark(data: Path, node: NodeId) -> Path:
+    """Return the path of the marker file that records that ``node`` has run before.
+
+    It lies outside the node's directory, so it survives the loss of that directory.
+    """
+    return data / f".{node}.started"
+
+
+async def _serve(
+    known: Configuration,
+    data: Path,
+    nodes: Sequence[NodeId],
+    bug: str | None = None,
+    *,
+    rebuild: bool = False,
+    with_gateway: bool = False,
+) -> ExitCode:
+    """Run ``nodes``, and the gateway if requested, until Ctrl-C or until all have died."""
+    console = Terminal()
+    stop = asyncio.Event()
+    alive = len(nodes) + with_gateway
+
+    def died(death: Death) -> None:
+        nonlocal alive
+        console.print(str(death), style="red")
+        alive -= 1
+        if not alive:
+            stop.set()
+
+    specs = [
+        NodeSpec(
+            id=node,
+            address=known.addresses[node],
+            peers={n: a for n, a in known.addresses.items() if n != node},
+            directory=data / node,
+            timing=known.timing,
+            topology=known.topology,
+            bug=bug,
+            tls=known.tls,
+            metrics=known.metrics.get(node),
+            members=known.members,
+        )
+        for node in nodes
+    ]
+    cluster = ClusterProcesses(known.cluster, specs, died)
+    gateway = GatewayProcess(known.file, data / "gateway.log", died)
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(number, stop.set)
+    try:
+        scheme = "http" if known.tls is None else "https"
+        for node, started in (await cluster.start_all(rebuild=rebuild)).items():
+            _mark(data, node).touch()
+            seen = "" if started.metrics is None else f"  {scheme}://{started.metrics}/metrics"
+            console.print(f"{node}  {started.address}{seen}")
+        if with_gateway:
+            console.print(f"gateway  {scheme}://{await gateway.start()}")
+        console.print("Press Ctrl-C to stop.")
+        await stop.wait()
+    finally:
+        await asyncio.gather(gateway.stop(), cluster.stop_all())
+    return ExitCode.VALID if alive else ExitCode.ENVIRONMENT
+
+
+def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
+    """Return whether no node has run yet.
+
+    Raises:
+        BadInput: Only some nodes have data, and ``rebuild`` is not set. The nodes without data may
+            have forgotten their votes (PROTOCOL rule 12).
+        BadInput: No node has data, and ``rebuild`` is set. An empty cluster would silently replace
+            the old one.
+    """
+    ran = {node: (data / node / IDENTITY).exists() for node in nodes}
+    lost = [node for node, has_run in ran.items() if not has_run]
+    if lost and any(ran.values()) and not rebuild:
+        raise BadInput(
+            f"{data}: the data of {', '.join(lost)} are missing, although other nodes have data."
+            " To restore lost data, use --rebuild; to add a new node, use 'hearsay cluster add'"
+        )
+    if rebuild and not any(ran.values()):
+        raise BadInput(
+            f"{data}: --rebuild needs the data of at least one node, but no node has any; without"
+            " --rebuild the command creates a new, empty cluster"
+        )
+    return not any(ran.values())

@@ -1,0 +1,134 @@
+"""``hearsay explore``: try all schedules of a small cluster."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rich.console import Console
+
+from hearsay.checker.anomalies import rule_broken_by
+from hearsay.checker.verdict import Cause, Inconclusive, Observations, Valid, Verdict
+from hearsay.cli.interrupts import interrupted_once
+from hearsay.cli.terminal import Terminal
+from hearsay.cli.words import COLOURS
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode, of_verdict
+from hearsay.histories.quantities import counted
+from hearsay.lab.cli.planted_bug import styled
+from hearsay.lab.exploration.exhaustive.conversation import Conversation
+from hearsay.lab.exploration.exhaustive.schedule import Stage, parsed, told, written
+from hearsay.lab.exploration.exhaustive.search import Explored, Scope, Search
+from hearsay.limits import not_a_bug
+from hearsay.runs.verdict_file import sentence
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.wall_clock import deadline_after
+
+NODES: Final = 3
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExploreOptions:
+    """The options of ``hearsay explore`` as they were typed."""
+
+    nodes: int | None
+    entries: int
+    terms: int
+    crashes: int
+    bug: str | None
+    time: float
+    states: int
+    replay: str | None
+
+    def scope(self) -> Scope:
+        """Return the bounds of the search; raise ``BadInput`` if ``--bug`` names no known bug."""
+        if self.bug is not None and self.bug not in CATALOGUE:
+            raise BadInput(f"--bug: {not_a_bug(self.bug, CATALOGUE)}")
+        mutant = None if self.bug is None else CATALOGUE[self.bug]
+        return Scope(
+            nodes=self.nodes or (NODES if mutant is None else mutant.nodes_min),
+            entries=self.entries,
+            terms=self.terms,
+            crashes=self.crashes > 0,
+            mutant=mutant,
+        )
+
+
+def run_explore(chosen: ExploreOptions) -> ExitCode:
+    """Run the exhaustive search or replay one schedule; print the result, return the exit code."""
+    console, scope = Terminal(), chosen.scope()
+    if chosen.replay is not None:
+        broken = _follow(console, scope, parsed(chosen.replay, scope.nodes))
+        said = f"Invalid: {', '.join(broken)}" if broken else "This schedule breaks no rule."
+        console.print(said, style=f"bold {COLOURS['invalid' if broken else 'valid']}")
+        return ExitCode.INVALID if broken else ExitCode.VALID
+    explored = _explore(console, scope, chosen)
+    if explored.broken:
+        _say_broken(console, scope, explored)
+        return ExitCode.INVALID
+    verdict = _verdict(explored, is_full=explored.states >= chosen.states)
+    said, style = styled(verdict, sentence(verdict), chosen.bug)
+    console.print(said, style=style)
+    return of_verdict(verdict)
+
+
+def _explore(console: Console, scope: Scope, chosen: ExploreOptions) -> Explored:
+    """Run the search, printing progress at each depth; on Ctrl-C, return the result so far."""
+    is_late = deadline_after(chosen.time)
+    latest = Explored(states=1, conversations=0, steps=0)
+
+    def tell(explored: Explored) -> None:
+        nonlocal latest
+        latest = explored
+        console.print(
+            f"  {counted(explored.steps, 'step')}: {counted(explored.states, 'state')}", style="dim"
+        )
+
+    console.print(
+        f"nodes: {scope.nodes}, terms: up to {scope.terms}, client writes: up to {scope.entries}"
+    )
+    with interrupted_once():
+        try:
+            return Search(scope).run(lambda states: is_late() or states >= chosen.states, tell)
+        except KeyboardInterrupt:
+            console.print("interrupted", style="yellow")
+            return latest
+
+
+def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
+    """Return the verdict of a search that found nothing.
+
+    ``is_full`` says whether the search reached its limit of states.
+    """
+    seen = f"{explored.states:,} states, {explored.conversations:,} different message exchanges"
+    if explored.complete:
+        note = f"complete search: {seen}; all states reached within {explored.steps} steps"
+        return Valid(Observations(used=explored.states, what="states"), note)
+    cause = Cause.MEMORY_LIMIT if is_full else Cause.TIME_LIMIT
+    return Inconclusive(cause, f"search complete only to depth {explored.steps}; it saw {seen}")
+
+
+def _say_broken(console: Console, scope: Scope, explored: Explored) -> None:
+    """Print the broken rule, the schedule that breaks it, and the command that shows it again."""
+    console.print(f"Invalid: {explored.broken}", style=f"bold {COLOURS['invalid']}")
+    if rule := rule_broken_by(explored.broken):
+        console.print(f"  (the rule: {rule})")
+    console.print(f"No shorter schedule breaks a rule. The search saw {explored.states:,} states.")
+    broken = _follow(console, scope, explored.schedule)
+    if broken:
+        console.print(f"The trace and history checkers confirm the violation: {', '.join(broken)}")
+    words = ["hearsay", "explore", "--nodes", str(scope.nodes)]
+    words += [] if scope.mutant is None else ["--bug", scope.mutant.name]
+    console.print(f"again   {shlex.join([*words, '--replay', written(explored.schedule)])}")
+
+
+def _follow(console: Console, scope: Scope, schedule: Sequence[Conversation]) -> tuple[str, ...]:
+    """Replay ``schedule``, printing each step; return the rules that it breaks."""
+    stage = Stage(scope.nodes, None if scope.mutant is None else scope.mutant.name)
+    for number, step in enumerate(schedule, 1):
+        console.print(f"{number}. {told(step)}", style="bold")
+        for line in stage.play(step):
+            console.print(f"   {line}")
+    return stage.judge()

@@ -1,0 +1,43 @@
+"""List the planted bugs, and tell the user when a run did not detect one."""
+
+from __future__ import annotations
+
+from rich.console import Console
+
+from hearsay.checker.verdict import Valid, Verdict
+from hearsay.cli.words import COLOURS
+from hearsay.exit_codes import ExitCode
+from hearsay.runs.verdict_file import word
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+
+
+def list_bugs(console: Console) -> ExitCode:
+    """Print the name of each bug, and what it does."""
+    for name, mutant in CATALOGUE.items():
+        console.print(f"{name:20} {mutant.summary}")
+    return ExitCode.VALID
+
+
+def styled(verdict: Verdict, said: str, bug: str | None) -> tuple[str, str]:
+    """Return (text, rich style) for printing ``verdict``; ``said`` is its one-line summary.
+
+    A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
+    says what triggers the bug, and has the colour of an inconclusive verdict.
+    """
+    if bug is None or not isinstance(verdict, Valid):
+        return said, f"bold {COLOURS[word(verdict)]}"
+    return f"{unseen(bug)}\n{said}", COLOURS["inconclusive"]
+
+
+def unseen(bug: str, where: str = "this run") -> str:
+    """Return a message that says that a planted bug went undetected, and what triggers it.
+
+    ``where`` names the runs that missed it, such as "any of these runs".
+    """
+    mutant = CATALOGUE[bug]
+    needs = mutant.told("Needs") or ", ".join(need.value for need in mutant.needs)
+    nodes = f", in a cluster of at least {mutant.nodes_min} nodes" if mutant.nodes_min > 3 else ""
+    return (
+        f"The planted bug {bug} was not detected in {where}. It needs {needs or 'luck'}{nodes};"
+        f" 'hearsay zoo {bug}' makes runs until the bug is caught."
+    )

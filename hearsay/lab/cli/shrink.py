@@ -1,0 +1,179 @@
+"""``hearsay shrink``: reduce a failing run to the fewest steps, and write a regression test."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from rich.console import Console
+from rich.status import Status
+
+from hearsay.checker.base import Budget
+from hearsay.cli.conclusion import conclude
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.files import writing
+from hearsay.histories.quantities import counted
+from hearsay.judging.analysis import analyze
+from hearsay.lab.cli.simulate import CHECK_SECONDS
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.shrinking.regression import (
+    Regression,
+    pytest_file,
+    regression_of,
+    write_regression,
+)
+from hearsay.lab.shrinking.shrink import Failure, Shrinking, Spent, failures_in, steps_of
+from hearsay.lab.simulated.files import write_run
+from hearsay.lab.simulated.run import Plan, read_plan, simulate
+from hearsay.limits import not_one_of
+from hearsay.runs.provenance import record_of
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.verdict_file import read_verdicts
+from hearsay.wall_clock import deadline_after, spent_after
+
+JUDGING_SECONDS: Final = 30.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShrinkOptions:
+    """The options of ``hearsay shrink`` as they were typed."""
+
+    run: str
+    anomaly: str | None
+    seconds: float
+    runs: int
+
+
+def shrink_run(chosen: ShrinkOptions, store: Path, arguments: tuple[str, ...]) -> ExitCode:
+    """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
+    console = Terminal()
+    runs = RunStore(store)
+    first = runs.find(chosen.run)
+    record = first.read_record()
+    spent = spent_after(chosen.seconds)
+    if record.world is None:
+        found = _failing(first, record, chosen, spent, console)
+        if found is None:
+            return ExitCode.INCONCLUSIVE
+        plan, failures = found
+    else:
+        plan = read_plan(first)
+        failures = _wanted(failures_in(simulate(plan).verdicts(judging())), chosen.anomaly, first)
+    console.print(f"shrinking {first.path.name}")
+    with console.status("") as status:
+        shrinking = Shrinking(
+            plan,
+            failures,
+            judging=judging,
+            may_go_on=lambda now: now.runs < chosen.runs and not spent(),
+            saw=lambda now: _show(status, now),
+        )
+        outcome = _search(shrinking)
+    if shrinking.best.script is None:
+        console.print(f"{outcome} before anything was shrunk", style="yellow")
+        return ExitCode.INCONCLUSIVE
+    console.print(
+        f"{outcome} after {counted(shrinking.runs, 'run')}: {_size(shrinking.best)}", style="bold"
+    )
+    regression = regression_of(shrinking.best, shrinking.failure)
+    for line in regression.story:
+        console.print(f"  {line}")
+    words = ["hearsay", "shrink", first.path.name]
+    words += [] if chosen.anomaly is None else ["--anomaly", chosen.anomaly]
+    record = record_of(
+        regression.config,
+        shlex.join(words),
+        arguments,
+        0,
+        world=regression.world,
+        script=shrinking.best.script,
+    )
+    return _store(runs, record, shrinking.best, regression, console)
+
+
+def judging() -> Budget:
+    return Budget(deadline=deadline_after(JUDGING_SECONDS))
+
+
+def _failing(
+    run: RunDirectory,
+    record: RunRecord,
+    chosen: ShrinkOptions,
+    spent: Callable[[], bool],
+    console: Console,
+) -> tuple[Plan, tuple[Failure, ...]] | None:
+    """Find a simulated run that fails like the live ``run``; return its plan and failures.
+
+    Return ``None`` if the time or the number of runs allowed is used up first.
+    """
+    if not run.verdict.exists():
+        raise BadInput(f"{run.path}: not judged yet; to judge it: hearsay check {run.path.name}")
+    wanted = _wanted(failures_in(read_verdicts(run.verdict)), chosen.anomaly, run)
+    for number, plan in enumerate(worlds(plan_from_live_run(run, record))):
+        if number == chosen.runs or spent():
+            console.print(
+                f"none of {number:,} similar simulated runs failed in the same way", style="yellow"
+            )
+            return None
+        found = failures_in(simulate(plan).verdicts(judging()))
+        if failures := tuple(failure for failure in found if failure in wanted):
+            console.print(
+                f"found a simulated run that fails in the same way (attempt {number + 1:,})"
+            )
+            return plan, failures
+    return None
+
+
+def _wanted(
+    found: tuple[Failure, ...], anomaly: str | None, run: RunDirectory
+) -> tuple[Failure, ...]:
+    if not found:
+        raise BadInput(f"{run.path}: the run shows no anomaly, so there is nothing to shrink")
+    if anomaly is None:
+        return found
+    chosen = tuple(failure for failure in found if str(failure) == anomaly)
+    if not chosen:
+        raise BadInput(f"--anomaly: {not_one_of(anomaly, map(str, found))}")
+    return chosen
+
+
+def _search(shrinking: Shrinking) -> str:
+    """Run the shrinker; return a phrase that tells the user why it stopped."""
+    try:
+        shrinking.search()
+    except Spent:
+        return "reached the --seconds or --runs limit"
+    except KeyboardInterrupt:
+        return "interrupted"
+    return "done"
+
+
+def _show(status: Status, now: Shrinking) -> None:
+    size = "" if now.best.script is None else f": {_size(now.best)}"
+    status.update(f"{now.runs:,} runs, {now.doing}{size}")
+
+
+def _size(plan: Plan) -> str:
+    return f"{counted(steps_of(plan), 'step')}, {counted(plan.config.nodes, 'node')}"
+
+
+def _store(
+    runs: RunStore, record: RunRecord, plan: Plan, regression: Regression, console: Console
+) -> ExitCode:
+    run = write_run(runs, record, simulate(plan))
+    write_regression(run.shrunk, regression)
+    with writing(run.path):
+        run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
+    analysis = analyze(run, Budget(deadline=deadline_after(CHECK_SECONDS)))
+    test = (
+        f"test    {run.regression_test}",
+        f"        (or copy {run.shrunk.name} to system_under_test/gossip_raft/mutants/shrunk: the"
+        " tests run every file there)",
+    )
+    return conclude(runs, run, analysis, console, test)

@@ -1,0 +1,233 @@
+"""``hearsay zoo``: switch on every known bug in turn, and count the runs needed to find it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Final, TypeVar
+
+import msgspec
+from rich.console import Console
+from rich.progress import track
+from rich.table import Table
+
+from hearsay.cli.terminal import Terminal
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.exit_codes import ExitCode
+from hearsay.files import writing
+from hearsay.histories.quantities import counted
+from hearsay.lab.cli.shrink import judging
+from hearsay.lab.cli.zoo_live import hunt_live
+from hearsay.lab.exploration.bug_hunt import (
+    CORRECT,
+    Hunt,
+    HuntBudget,
+    HuntSummary,
+    hunt,
+    rows_of,
+)
+from hearsay.lab.exploration.directed import judged
+from hearsay.lab.exploration.explorers import PrioritySearch, explorer_of
+from hearsay.lab.shrinking.regression import (
+    read_regression,
+    read_steps,
+    shrunk,
+    write_regression,
+)
+from hearsay.limits import not_a_bug
+from hearsay.operating_system import cores
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.wall_clock import cpu_seconds, spent_after
+from hearsay.workers import spread
+
+_MUTANTS: Final = Path(__file__).parents[2] / "system_under_test" / "gossip_raft" / "mutants"
+SHRUNK: Final = _MUTANTS / "shrunk"
+"""The directory of shrunk runs, one file for each bug."""
+
+TRANSCRIPTS: Final = _MUTANTS / "transcripts"
+"""The directory of directed schedules, one file for each bug."""
+
+STEPS_WANTED: Final = 12
+"""Stop shrinking a bug's runs once one has at most this many steps (operations plus faults)."""
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ZooOptions:
+    """The options of ``hearsay zoo`` as they were typed."""
+
+    bugs: tuple[str, ...]
+    hunts: int
+    runs: int
+    seconds: float
+    jobs: int
+    explore: str
+    json: Path | None
+    golden: Path | None
+    shrink_seconds: float
+    live: bool = False
+
+    def check(self) -> None:
+        """Raise ``BadInput`` if an option is wrong or would have no effect."""
+        for bug in self.bugs:
+            if bug not in CATALOGUE and bug != CORRECT:
+                raise BadInput(not_a_bug(bug, CATALOGUE))
+        if explorer_of(self.explore) is PrioritySearch and self.live:
+            raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
+
+
+def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
+    """Hunt the chosen bugs and print a table.  Runs of live clusters are kept in ``store``.
+
+    Return ``INVALID`` if random search missed a bug that it usually finds, if a directed schedule
+    did not reveal its bug, or if a checker raised a false alarm on correct nodes.
+    """
+    chosen.check()
+    console = Terminal(soft_wrap=False)
+    bugs = chosen.bugs or (*CATALOGUE, CORRECT)
+    if chosen.live:
+        live, code = hunt_live(bugs, chosen.hunts, store, console, chosen.explore)
+        if chosen.json is not None:
+            _write(chosen.json, live)
+        return code
+    items = [(bug, number) for bug in bugs for number in range(chosen.hunts)]
+    jobs = min(chosen.jobs or cores(), len(items))
+    budget = HuntBudget(runs_max=chosen.runs, seconds_max=chosen.seconds)
+    hunts = _spread(console, "hunting", partial(_hunt, budget, chosen.explore), items, jobs)
+    rows = rows_of(hunts)
+    if chosen.golden is not None:
+        caught = [row for row in rows if row.bug != CORRECT and row.caught]
+        _spread(console, "shrinking", partial(_shrink, chosen), caught, min(jobs, len(caught)))
+    directed = {row.bug: _follow(row.bug) for row in rows if row.bug != CORRECT}
+    console.print(_table(rows, read_steps(chosen.golden or SHRUNK), directed))
+    _say_sum(console, rows, directed)
+    if chosen.json is not None:
+        _write(chosen.json, [_plain(row, directed.get(row.bug)) for row in rows])
+    disappointing = any(row.disappoints for row in rows) or not all(directed.values())
+    return ExitCode.INVALID if disappointing else ExitCode.VALID
+
+
+def _follow(bug: str) -> bool:
+    """Return whether the directed schedule of ``bug`` fails with the bug and passes without it."""
+    try:
+        schedule = (TRANSCRIPTS / f"{bug}.txt").read_text()
+    except OSError as error:
+        raise EnvironmentFailure(f"{TRANSCRIPTS / bug}.txt: {error.strerror}") from error
+    return judged(schedule) == (CATALOGUE[bug].revealed_by, ())
+
+
+def _spread(
+    console: Console,
+    doing: str,
+    work: Callable[[Item], Result],
+    items: Sequence[Item],
+    jobs: int,
+) -> list[Result]:
+    """Apply ``work`` to the items in parallel, with a progress bar; results are in any order."""
+    results = spread(work, items, jobs)
+    # Asking for the first result forks the workers. Do that before the progress bar starts its
+    # thread, since a fork is unsafe if there are threads.
+    made = [result for _, result in islice(results, 1)]
+    rest = track(
+        results,
+        description=doing,
+        total=len(items) - 1,
+        console=console,
+        transient=True,
+        disable=not console.is_terminal,
+    )
+    return [*made, *(result for _, result in rest)]
+
+
+def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
+    bug, number = item
+    return hunt(bug, number, budget, cpu_seconds, judging, explorer=explorer_of(explore))
+
+
+def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
+    """Shrink the runs that caught a bug, and save the shortest in the ``--golden`` directory.
+
+    If a run is already saved there and still fails, only a run with fewer steps replaces it.
+    """
+    assert chosen.golden is not None
+    path = chosen.golden / f"{row.bug}.json"
+    stored = read_regression(path) if path.exists() else None
+    steps = stored.steps if stored is not None and stored.fails() else None
+    for one in row.hunts:
+        if one.plan is not None and (steps is None or steps > STEPS_WANTED):
+            made = shrunk(one.plan, judging, spent_after(chosen.shrink_seconds))
+            if made is not None and (steps is None or made.steps < steps):
+                write_regression(path, made)
+                steps = made.steps
+
+
+def _table(
+    rows: Sequence[HuntSummary], steps: Mapping[str, int], directed: Mapping[str, bool]
+) -> Table:
+    table = Table(title="The bug zoo: medians over the hunts, the hardest to catch first")
+    table.add_column("bug", no_wrap=True)
+    table.add_column("caught", justify="right")
+    table.add_column("runs", justify="right")
+    table.add_column("virtual s", justify="right")
+    table.add_column("CPU s", justify="right")
+    table.add_column("steps", justify="right")
+    table.add_column("directed")
+    table.add_column("found")
+    for row in sorted(rows, key=lambda row: (row.bug == CORRECT, row.caught, -row.runs)):
+        missed = row.disappoints
+        table.add_row(
+            row.bug,
+            f"{row.caught}/{len(row.hunts)}",
+            f"{row.runs:g}",
+            f"{row.virtual_s:,.0f}",
+            f"{row.seconds:.1f}",
+            str(steps.get(row.bug, "")),
+            {True: "caught", False: "MISSED"}[directed[row.bug]] if row.bug in directed else "",
+            "; ".join(row.found[:3]),
+            style="red" if missed else None,
+        )
+    return table
+
+
+def _say_sum(console: Console, rows: Sequence[HuntSummary], directed: Mapping[str, bool]) -> None:
+    bugs = [row for row in rows if row.bug != CORRECT]
+    caught = sum(row.caught * 2 >= len(row.hunts) for row in bugs)
+    if bugs:
+        console.print(
+            f"random search caught {caught} of {counted(len(bugs), 'bug')};"
+            f" directed schedules caught {sum(directed.values())}",
+            style="bold",
+        )
+    for row in rows:
+        if row.bug == CORRECT:
+            runs = sum(one.runs for one in row.hunts)
+            quiet = f"FALSE ALARM ({'; '.join(row.found)})" if row.caught else "no false alarm"
+            console.print(f"{counted(runs, 'run')} without a deliberate bug: {quiet}")
+        elif row.disappoints:
+            console.print(
+                f"{row.bug} was missed, although random search usually finds it", style="red"
+            )
+
+
+def _write(path: Path, plain: Sequence[object]) -> None:
+    text = msgspec.json.format(msgspec.json.encode(plain), indent=1)
+    with writing(path):
+        path.write_bytes(text + b"\n")
+
+
+def _plain(row: HuntSummary, directed: bool | None) -> dict[str, object]:
+    return {
+        "bug": row.bug,
+        "directed": directed,
+        "caught": row.caught,
+        "runs": row.runs,
+        "virtual_s": row.virtual_s,
+        "cpu_s": round(row.seconds, 3),
+        "found": row.found,
+        "hunts": [replace(one, plan=None) for one in row.hunts],
+    }

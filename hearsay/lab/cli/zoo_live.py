@@ -1,0 +1,105 @@
+"""``hearsay zoo --live``: hunt bugs in live clusters."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from rich.console import Console
+from rich.table import Table
+
+from hearsay.cli.running.run import run_one
+from hearsay.cli.terminal import Terminal
+from hearsay.driver.planning import plan_faults
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.quantities import counted
+from hearsay.lab.exploration.bug_hunt import CORRECT, anomalies
+from hearsay.lab.exploration.live_bug_hunt import live_config, why_not_live
+from hearsay.lab.exploration.live_explorers import LiveExplorer, live_explorer
+from hearsay.runs.store import RunStore
+from hearsay.runs.verdict_file import read_verdicts
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+
+RUN_SECONDS = 10.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LiveRow:
+    """The result of hunting one bug; ``why_not`` is the reason if it cannot be hunted live."""
+
+    bug: str
+    runs: int = 0
+    found: tuple[str, ...] = ()
+    why_not: str | None = None
+
+
+def hunt_live(
+    bugs: Sequence[str], runs_max: int, store: Path, console: Console, explore: str = "random"
+) -> tuple[list[LiveRow], ExitCode]:
+    """Hunt each bug in at most ``runs_max`` live runs, and print a table.
+
+    Return the rows of the table and an exit code. The code is ``INVALID`` if a hunt missed its bug
+    or a control run without any bug was judged invalid, and ``VALID`` otherwise. Bugs that need a
+    simulated run are not hunted. Raises the same errors as ``run_live``.
+    """
+    rows: list[LiveRow] = []
+    for bug in bugs:
+        rows.append(row := _hunted(bug, runs_max, store, explore))
+        console.print(f"{bug}: {_said(row)}")
+    console.print(_table(rows))
+    correct = any(row.found for row in rows if row.bug == CORRECT)
+    missed = [r for r in rows if r.bug != CORRECT and r.why_not is None and not r.found]
+    hunted = [r for r in rows if r.bug != CORRECT and r.why_not is None]
+    console.print(
+        f"caught {len(hunted) - len(missed)} of {counted(len(hunted), 'bug')} that live clusters"
+        " can show",
+        style="bold",
+    )
+    return rows, ExitCode.INVALID if correct or missed else ExitCode.VALID
+
+
+def _hunted(bug: str, runs_max: int, store: Path, explore: str) -> LiveRow:
+    mutant = CATALOGUE.get(bug)
+    why_not = None if mutant is None else why_not_live(mutant)
+    if why_not is not None:
+        return LiveRow(bug=bug, why_not=why_not)
+    return hunt_with(
+        live_explorer(explore, live_config(mutant, 0, RUN_SECONDS)), bug, runs_max, store
+    )
+
+
+def hunt_with(explorer: LiveExplorer, bug: str, runs_max: int, store: Path) -> LiveRow:
+    """Make the live runs that ``explorer`` chooses, at most ``runs_max``, until one fails."""
+    runs, arguments, quiet = RunStore(store), ("zoo", "--live"), Terminal(quiet=True)
+    for number in range(1, runs_max + 1):
+        config = explorer.next_run()
+        made = run_one(config, plan_faults(config), runs, arguments, quiet, explorer=explorer)
+        if made.is_cut_short:
+            raise KeyboardInterrupt  # The user interrupted the run, so stop the whole hunt.
+        if found := anomalies(read_verdicts(made.run.verdict)):
+            return LiveRow(bug=bug, runs=number, found=found)
+    return LiveRow(bug=bug, runs=runs_max)
+
+
+def _said(row: LiveRow) -> str:
+    if row.why_not is not None:
+        return f"simulated only: {row.why_not}"
+    if not row.found:
+        return f"not caught in {counted(row.runs, 'run')}"
+    return f"{'; '.join(row.found)} (run {row.runs})"
+
+
+def _table(rows: Sequence[LiveRow]) -> Table:
+    table = Table(title="The bug zoo, live")
+    table.add_column("bug", no_wrap=True)
+    table.add_column("where")
+    table.add_column("runs", justify="right")
+    table.add_column("anomalies found, or reason for skipping")
+    for row in rows:
+        if row.why_not is not None:
+            table.add_row(row.bug, "simulated", "", row.why_not)
+        else:
+            style = "red" if bool(row.found) == (row.bug == CORRECT) else None
+            table.add_row(row.bug, "live", f"{row.runs}", "; ".join(row.found[:3]), style=style)
+    return table

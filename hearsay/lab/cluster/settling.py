@@ -1,0 +1,199 @@
+"""Explain what each node is waiting for when a cluster does not agree on a leader and a log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from hearsay.histories.cluster.event import Wait
+from hearsay.lab.cluster.agreement import belief
+from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
+from hearsay.system_under_test.gossip_raft.core.types import Position
+from hearsay.system_under_test.names import NodeId
+
+Statuses = Mapping[NodeId, Status]
+
+
+def waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, ...]:
+    """Return what each node still waits for before the cluster is settled.
+
+    ``statuses`` were all taken at one moment; nodes that did not answer are missing.
+    """
+    found = [Wait(node, (), "it does not answer") for node in nodes if node not in statuses]
+    found += [wait for node in statuses for wait in _deafness(node, nodes, statuses)]
+    leaders = [node for node in nodes if node in statuses and statuses[node].role == "leader"]
+    if not leaders:
+        found += [_candidacy(node, statuses) for node in nodes if node in statuses]
+        return tuple(found)
+    leader = max(leaders, key=lambda node: statuses[node].term)
+    for node in nodes:
+        if node not in statuses:
+            continue
+        if node == leader:
+            found += _of_leader(leader, nodes, statuses)
+        else:
+            found += _of_follower(node, leader, statuses)
+    return tuple(found)
+
+
+def _deafness(node: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> Iterator[Wait]:
+    heard = statuses[node].reachable
+    unheard = tuple(peer for peer in nodes if peer != node and peer not in heard)
+    if unheard:
+        yield Wait(node, unheard, "it has not heard from these nodes recently")
+
+
+# --- nobody leads ----------------------------------------------------------------------
+
+
+def _candidacy(node: NodeId, statuses: Statuses) -> Wait:
+    """Explain why ``node`` has not been elected, in a cluster that has no leader.
+
+    The result has a reason, such as "it is not a voter", and the nodes that ``node`` is waiting
+    for.
+    """
+    status = statuses[node]
+    voters = status.membership.voters
+    own = _record(status, node)
+    others = tuple(voter for voter in voters if voter != node)
+    if node not in voters:
+        return Wait(node, voters, "it is not a voter, so another node must become leader")
+    if own is not None and own.recovering:
+        return Wait(node, others, "it has lost its disk, so another node must become leader")
+    if status.role == "follower" and status.leader is not None:
+        return Wait(node, (), f"it does not campaign, because it still {belief(status)}")
+    refusing: dict[str | None, list[NodeId]] = {}
+    for voter in others:
+        refusing.setdefault(_refusal(voter, status, statuses), []).append(voter)
+    willing = tuple(refusing.pop(None, ()))
+    awaited = tuple(voter for voter in others if voter not in willing)
+    needed = len(voters) // 2 + 1
+    role = status.role.replace("_", "-")
+    said = f"as {role} in term {status.term} it needs {needed} of {len(voters)} votes"
+    if status.role == "follower":
+        said = f"it {belief(status)} in term {status.term} and does not campaign"
+    elif willing and len(willing) + 1 >= needed:
+        # Enough voters are willing, so do not blame the ones that refuse.
+        said += f", and its own vote plus {', '.join(willing)} would elect it"
+        awaited = willing
+    for why, alike in refusing.items():
+        said += f"; {'each of ' if len(alike) > 1 else ''}{', '.join(alike)} {why}"
+    return Wait(node, awaited or others, said)
+
+
+def _refusal(voter: NodeId, candidate: Status, statuses: Statuses) -> str | None:
+    """Return why ``voter`` would not vote for ``candidate``, if its status shows a reason."""
+    status = statuses.get(voter)
+    if status is None:
+        return "does not answer"
+    own = _record(status, voter)
+    if own is not None and own.recovering:
+        return "has lost its disk and does not vote yet"
+    if status.last > candidate.last:
+        return f"has a newer log, up to {_position(status.last)}"
+    if status.leader is not None:
+        return f"believes that {status.leader} leads term {status.term}"
+    if status.term > candidate.term:
+        return f"is in term {status.term}"
+    if status.role == "candidate" and status.term == candidate.term:
+        return f"is a candidate itself in term {status.term}"
+    return None
+
+
+# --- somebody leads --------------------------------------------------------------------
+
+
+def _of_leader(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses) -> Iterator[Wait]:
+    status = statuses[leader]
+    membership = status.membership
+    for node in nodes:
+        if node not in membership.members:
+            yield Wait(leader, (node,), f"{node} is not a member, and the leader must add it")
+        elif node in membership.learners:
+            yield Wait(leader, (node,), f"{node} is a learner, which has to catch up")
+    if status.commit == status.last:
+        return
+    behind = {
+        voter: record
+        for voter in membership.voters
+        if voter != leader
+        and not _counts(record := _record(status, voter), status.term, status.last)
+    }
+    reports = "".join(f"; {voter} {_report(record)}" for voter, record in behind.items())
+    yield Wait(
+        leader,
+        tuple(behind),
+        f"it leads term {status.term} with entries up to {_position(status.last)}, of which those"
+        f" up to {status.commit.index} are committed{reports}",
+    )
+
+
+def _counts(record: GossipRecord | None, term: int, last: Position) -> bool:
+    """Return whether a node's gossip ``record`` has this term and a log position >= ``last``."""
+    return record is not None and record.term == term and record.last >= last
+
+
+def _report(record: GossipRecord | None) -> str:
+    if record is None:
+        return "has reported nothing"
+    lost = ", after losing its disk" if record.recovering else ""
+    return f"has reported last entry {_position(record.last)} while in term {record.term}{lost}"
+
+
+def _of_follower(node: NodeId, leader: NodeId, statuses: Statuses) -> Iterator[Wait]:
+    status, leading = statuses[node], statuses[leader]
+    if status.leader != leader or status.term != leading.term:
+        yield Wait(
+            node,
+            (leader,),
+            f"it is a {status.role} in term {status.term} and {belief(status)}; {leader} leads term"
+            f" {leading.term}",
+        )
+    if status.last != leading.last:
+        yield _for_entries(node, leader, statuses)
+    elif status.commit != leading.commit or status.applied != status.commit.index:
+        yield Wait(
+            node,
+            (leader if status.source is None else status.source,),
+            f"it has all entries, but its commit point is {status.commit.index} and it has applied"
+            f" entries up to {status.applied}",
+        )
+
+
+def _for_entries(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
+    status = statuses[node]
+    source = status.source
+    reason = (
+        f"it has entries up to {_position(status.last)}, {leader} up to"
+        f" {_position(statuses[leader].last)}"
+    )
+    if source is None:
+        return Wait(node, (leader,), f"{reason}; it pulls from no node")
+    circle = _circle(node, statuses)
+    if circle:
+        return Wait(node, (source,), f"{reason}; nodes pull in a circle: {' <- '.join(circle)}")
+    other = statuses.get(source)
+    if other is None:
+        return Wait(node, (source,), f"{reason}; it pulls from {source}, which does not answer")
+    held = f"{reason}; it pulls from {source}, which has entries up to {_position(other.last)}"
+    return Wait(node, (source,), held if source != leader else f"{reason}; it pulls from {source}")
+
+
+def _circle(node: NodeId, statuses: Statuses) -> tuple[NodeId, ...]:
+    """Return the cycle of sync sources from ``node`` back to itself; ``()`` if there is none."""
+    path = [node]
+    while len(path) <= len(statuses):
+        status = statuses.get(path[-1])
+        if status is None or status.source is None:
+            return ()
+        path.append(status.source)
+        if status.source == node:
+            return tuple(path)
+    return ()
+
+
+def _record(status: Status, node: NodeId) -> GossipRecord | None:
+    return next((record for record in status.records if record.node == node), None)
+
+
+def _position(position: Position) -> str:
+    return f"{position.index} of term {position.term}"

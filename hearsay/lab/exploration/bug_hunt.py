@@ -1,0 +1,206 @@
+"""Measure how many simulated runs it takes to catch each bug of the zoo, and what catches it.
+
+Three of every four runs have the faults that the zoo lists as triggers of the bug, as if somebody
+suspected such a bug. The fourth is drawn without that knowledge.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from operator import itemgetter
+from statistics import median
+from typing import Final
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Invalid, Verdict, by_time
+from hearsay.lab.exploration.explorers import Explorer, RandomSearch, Trial, explore
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import CORRECT as NO_MUTANT
+from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+
+CORRECT: Final = "correct"
+"""Used instead of a bug's name for the control group, whose nodes are correct."""
+
+SEEDS_PER_HUNT: Final = 100_000
+"""Number of seeds reserved for each hunt, so that no two hunts share one."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HuntBudget:
+    """The limits of one hunt: it starts no new run after this many runs or CPU seconds."""
+
+    runs_max: int = 300
+    seconds_max: float = 60.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Hunt:
+    """The result of one hunt for one bug.
+
+    Attributes:
+        bug: The bug's name, or ``CORRECT``.
+        seed: The seed of the run that caught the bug; ``None`` if none did.
+        found: "checker: kind" for each kind of anomaly in that run.
+        runs: The number of runs tried, including that one.
+        virtual_ns: Simulated time of all runs together.
+        seconds: CPU time of the hunt.
+        false_alarms: Invalid runs that did not count, since they are invalid with correct nodes,
+            too.
+        plan: The plan of the run that caught the bug.
+    """
+
+    bug: str
+    seed: int | None
+    found: tuple[str, ...]
+    runs: int
+    virtual_ns: int
+    seconds: float
+    false_alarms: int = 0
+    plan: Plan | None = None
+
+    @property
+    def caught(self) -> bool:
+        return self.seed is not None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HuntSummary:
+    """The results of all hunts for one bug.
+
+    ``runs``, ``virtual_s`` and ``seconds`` are medians over all hunts. A hunt that missed the bug
+    contributes the runs and time that it used before giving up.
+    """
+
+    bug: str
+    hunts: tuple[Hunt, ...]
+
+    @property
+    def caught(self) -> int:
+        return sum(hunt.caught for hunt in self.hunts)
+
+    @property
+    def found(self) -> tuple[str, ...]:
+        """Return each "checker: kind" that caught the bug in some hunt, the most frequent first."""
+        counts: dict[str, int] = {}
+        for hunt in self.hunts:
+            for name in hunt.found:
+                counts[name] = counts.get(name, 0) + 1
+        return tuple(sorted(counts, key=lambda name: -counts[name]))
+
+    @property
+    def runs(self) -> float:
+        return median(hunt.runs for hunt in self.hunts)
+
+    @property
+    def virtual_s(self) -> float:
+        return median(hunt.virtual_ns for hunt in self.hunts) / 1e9
+
+    @property
+    def seconds(self) -> float:
+        return median(hunt.seconds for hunt in self.hunts)
+
+    @property
+    def disappoints(self) -> bool:
+        """Return whether the hunts did worse than expected.
+
+        With correct nodes, that means that some run was invalid. With a bug that random runs should
+        find, it means that more than half of the hunts missed the bug.
+        """
+        if self.bug == CORRECT:
+            return self.caught > 0
+        return CATALOGUE[self.bug].random and self.caught * 2 < len(self.hunts)
+
+
+def hunt(
+    bug: str,
+    number: int,
+    budget: HuntBudget,
+    spent: Callable[[], float],
+    judging: Callable[[], Budget],
+    *,
+    explorer: type[Explorer] = RandomSearch,
+) -> Hunt:
+    """Simulate runs on nodes with ``bug`` until one catches it or ``budget`` is used up.
+
+    Args:
+        number: Chooses the seeds; each hunt for the same bug has a different number.
+        spent: Returns the CPU seconds that this process has used so far.
+        judging: Returns the budget of the checkers for one run.
+        explorer: Chooses the runs.
+    """
+    mutant = None if bug == CORRECT else CATALOGUE[bug]
+    first, began, virtual_ns, runs = number * SEEDS_PER_HUNT, spent(), 0, 0
+    found: tuple[str, ...] = ()
+    false_alarms = 0
+    plan: Plan | None = None
+    search = explorer(lambda seed: plan_of(seed, mutant, guided=seed % 4 != 1))
+    seeds = range(first, first + budget.runs_max)
+    for _, simulated in explore(search, seeds, _in_turn, Simulated.states):
+        found = anomalies(simulated.verdicts(judging()))
+        virtual_ns += simulated.time
+        runs += 1
+        if found and mutant is not None and _accuses_correct(simulated.plan, judging()):
+            found, false_alarms = (), false_alarms + 1
+        plan = simulated.plan if found else None
+        if found or spent() - began >= budget.seconds_max:
+            break
+    return Hunt(
+        bug=bug,
+        seed=first + runs - 1 if found else None,
+        found=found,
+        runs=runs,
+        virtual_ns=virtual_ns,
+        seconds=spent() - began,
+        false_alarms=false_alarms,
+        plan=plan,
+    )
+
+
+def _accuses_correct(plan: Plan, judging: Budget) -> bool:
+    return bool(anomalies(simulate(plan, NO_MUTANT).verdicts(judging)))
+
+
+def _in_turn(trials: Iterable[Trial]) -> Iterator[tuple[Trial, Simulated]]:
+    return ((trial, simulate(trial.plan)) for trial in trials)
+
+
+def plan_of(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
+    """Draw a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
+
+    If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
+    nodes, the seed picks a bug of the zoo whose triggers are used instead.
+    """
+    suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
+    bug = None if mutant is None else mutant.name
+    if guided and suspected.needs:
+        nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
+        return draw_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
+    return draw_plan(seed, {"bug": bug, "nodes": _nodes(suspected, seed)})
+
+
+def anomalies(verdicts: dict[str, Verdict]) -> tuple[str, ...]:
+    """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
+    found = [
+        (by_time(anomaly), f"{name}: {anomaly.kind}")
+        for name, verdict in verdicts.items()
+        if isinstance(verdict, Invalid)
+        for anomaly in verdict.anomalies
+    ]
+    return tuple(dict.fromkeys(name for _, name in sorted(found, key=itemgetter(0))))
+
+
+def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
+    """Group hunts by bug, in the zoo's order; hunts on correct nodes come last."""
+    by_bug: dict[str, list[Hunt]] = {}
+    for one in hunts:
+        by_bug.setdefault(one.bug, []).append(one)
+    order = [bug for bug in (*CATALOGUE, CORRECT) if bug in by_bug]
+    return [HuntSummary(bug=bug, hunts=tuple(by_bug[bug])) for bug in order]
+
+
+def _nodes(mutant: Mutant, seed: int) -> int | None:
+    """Return a cluster size large enough for the bug, or ``None`` if three nodes suffice."""
+    return None if mutant.nodes_min <= 3 else mutant.nodes_min + seed % 3

@@ -1,0 +1,319 @@
+"""Adapt a randomly generated run so that it is likely to trigger a suspected bug.
+
+``swarm`` chooses all settings of a run at random, and hardly ever hits the combination that a
+particular bug needs. This module chooses the relevant settings again, from narrower ranges, and
+keeps the others.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from typing import Final, TypeAlias
+
+from msgspec import structs
+
+from hearsay.limits import NODES_MAX
+from hearsay.nemesis.plan import Pace
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions
+from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
+from hearsay.system_under_test.gossip_raft.simulation.route import MessageOdds
+from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
+from hearsay.system_under_test.names import MS, PPM, SECOND
+from hearsay.workloads.options import Setting
+
+Settings: TypeAlias = dict[str, int | str | None]
+"""Fields of ``NodeConfig`` that differ from its defaults."""
+
+
+FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
+    Need.ELECTION: ("kill", "partition"),
+    Need.CRASH: ("kill", "crash"),
+    Need.STOP: ("terminate",),
+    Need.POWER_LOSS: ("power",),
+    Need.WIPED_DISK: ("lose-disk",),
+    Need.DISK_ERROR: ("fail-sync", "read-only-disk"),
+    Need.BIT_FLIP: ("flip-bit",),
+    Need.PARTITION: ("partition",),
+    Need.ONE_WAY_PARTITION: ("one-way",),
+    Need.FLAPPING: ("isolate",),
+    Need.SHUNNED: ("shun",),
+    Need.LOSS: ("weather",),
+    Need.DUPLICATION: ("weather",),
+    Need.PAUSE: ("pause",),
+    Need.MEMBERSHIP: ("membership",),
+    Need.TRANSFER: ("transfer-leadership",),
+    Need.RETRIES: ("weather", "slow", "kill"),
+}
+"""Maps each ``Need`` (a circumstance that triggers bugs) to the kinds of faults that cause it."""
+ENTRIES_BYTES_MAX: Final = 1_000
+"""A limit on the bytes in a batch of entries, so low that a few seconds of writes exceed it."""
+QUIET_HZ: Final = 5.0
+"""Calls per second in runs that hunt for bugs that show only when clients are mostly idle.
+
+Most log entries then come from elections and membership changes. An entry that a node wrongly keeps
+also stays visible for longer, since it takes a new write to overwrite it.
+"""
+OVERLAPPING: Final = 3
+"""The limit on simultaneous faults when a bug needs overlapping faults."""
+COMPACTING: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
+"""The names of the node settings that the function ``compacting`` chooses at random."""
+SHOWN_BY: Final[dict[Need, tuple[str, ...]]] = {
+    Need.TRANSACTIONS: ("append",),
+    Need.BATCHES: ("bank",),
+    Need.EMPTY: ("log",),
+    Need.RETRIES: ("list", "counter", "queue"),
+    Need.READS: ("register", "list"),
+}
+"""Maps a ``Need`` (a circumstance that triggers bugs) to the workloads that detect those bugs."""
+
+
+OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
+    # All clients use one key, so that reads hit the key that was just written.
+    Need.READS: {"keys-active": 1, "reads-percent": 60, "concurrency-per-key-max": 20},
+    Need.REFUSALS: {"refused-percent": 10},
+    Need.RETRIES: {"retries": "exactly-once"},
+    Need.EMPTY: {"empty-percent": 30},
+}
+"""Maps each trigger of bugs (``Need``) to the workload and client options that bring it about."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Draft:
+    """The settings of a simulated run as drawn from its seed, before its faults are planned.
+
+    Attributes:
+        rare: The probability of something unusual, such as a long delay, for each message and each
+            start of a node.
+        forwarding: True if clients let any node forward their writes to the leader.
+        at_once: The number of faults that may be active at the same time.
+    """
+
+    config: RunOptions
+    node: Settings
+    network: NetworkOptions
+    disk: DiskOptions
+    clock: ClockOptions
+    pace: Pace
+    rare: float
+    forwarding: bool
+    at_once: int
+
+
+def suspected(rng: random.Random, needs: Collection[Need], draft: Draft) -> Draft:
+    """Adjust a run's settings so that the triggers of a suspected bug (``needs``) are likely.
+
+    The resulting run is short and eventful: the cluster and its time-outs are small, and faults
+    last about as long as elections.
+    """
+    draft = _brisk(rng, draft)
+    config, node = draft.config, draft.node
+    kinds = {kind for need in needs for kind in FAULTS_FOR.get(need, ())}
+    if kinds:
+        config = structs.replace(config, faults=tuple(sorted(kinds)))
+    for need, workloads in SHOWN_BY.items():
+        if need in needs:
+            config = structs.replace(config, workload=rng.choice(workloads))
+    if Need.READS in needs:
+        config = structs.replace(config, concurrency=20)
+    chosen = {name: value for need in needs for name, value in OPTIONS_FOR.get(need, {}).items()}
+    config = structs.replace(config, options=chosen)
+    if Need.LEASE_READS in needs:
+        config = structs.replace(config, reads=Consistency.LEASE.value)
+    if Need.COMPACTION in needs:
+        node = node | compacting(rng)
+    if Need.OVERLOAD in needs:
+        config = structs.replace(config, concurrency=20)
+        node = {name: node[name] for name in node if name not in COMPACTING} | narrow(rng)
+    if Need.SMALL_BATCHES in needs:
+        node = node | {"entries_max": rng.choice((1, 2))}
+    if Need.CHAINS in needs:
+        node = node | {"children_max": 1}
+    draft = replace(draft, config=config, node=node)
+    if Need.GATEWAY in needs:
+        draft = replace(draft, forwarding=True)
+    if Need.CLOCK_DRIFT in needs:
+        draft = _drifting(rng, draft)
+    if Need.DELAY in needs:
+        draft = _sluggish(rng, draft)
+    if Need.STRAGGLING in needs:
+        draft = _straggling(rng, draft)
+    if Need.FLAPPING in needs:
+        draft = _flapping(rng, draft)
+    if Need.OVERLAP in needs:
+        draft = replace(draft, at_once=OVERLAPPING)
+    if Need.QUIET in needs:
+        draft = replace(draft, config=structs.replace(draft.config, rate_hz=QUIET_HZ))
+    return _peaceful(rng, draft) if Need.PEACE in needs else draft
+
+
+def _brisk(rng: random.Random, draft: Draft) -> Draft:
+    """Use a short run, three nodes, short time-outs, and faults about as long as an election."""
+    election_ms = rng.choice((100, 200, 300))
+    unit = election_ms * MS
+    shortest, recovery = rng.choice(((0.5, 0.5), (1, 0.2), (2, 1), (4, 1)))
+    return replace(
+        draft,
+        config=structs.replace(
+            draft.config, nodes=3, time_s=6.0, rate_hz=100.0, operation_timeout_ms=1000
+        ),
+        node=draft.node
+        | {
+            "election_timeout_min_ns": unit,
+            "election_timeout_max_ns": 2 * unit,
+            "heartbeat_interval_ns": unit // 5,
+            "request_timeout_ns": 2 * unit,
+            "pull_wait_ns": unit * rng.choice((0, 1)),
+        },
+        network=NetworkOptions(latency_max_ns=unit // rng.choice((20, 100)), jitter=1.0),
+        disk=DiskOptions(sync_max_ns=unit // rng.choice((20, 100))),
+        pace=Pace(
+            first_ns=2 * unit,
+            duration_min_ns=int(unit * shortest),
+            duration_max_ns=int(unit * (shortest + 2)),
+            recovery_ns=int(unit * recovery),
+            interval_ns=int(unit * (shortest + recovery + 1)),
+            tail_ns=2 * unit + SECOND,
+        ),
+    )
+
+
+def _sluggish(rng: random.Random, draft: Draft) -> Draft:
+    """Make the network so slow that old messages are still in flight during elections."""
+    unit = int(draft.node["election_timeout_min_ns"] or 0)
+    return replace(
+        draft,
+        node=draft.node | {"commit_news_delay_ns": unit // rng.choice((10, 2))},
+        network=NetworkOptions(
+            latency_max_ns=int(unit * rng.choice((0.05, 0.1, 0.2))),
+            jitter=rng.choice((1.0, 3.0)),
+            weather=MessageOdds(
+                loss=rng.choice((0.0, 0.05, 0.1)),
+                straggling=rng.choice((0.0, 0.05, 0.2)),
+                straggle_max_ns=unit * rng.choice((1, 3)),
+            ),
+        ),
+    )
+
+
+def _straggling(rng: random.Random, draft: Draft) -> Draft:
+    """Delay some messages so much that they arrive during a later election."""
+    unit = int(draft.node["election_timeout_min_ns"] or 0)
+    weather = MessageOdds(
+        loss=rng.choice((0.0, 0.1)),
+        straggling=rng.choice((0.2, 0.5)),
+        straggle_max_ns=unit * rng.choice((2, 4)),
+    )
+    return replace(
+        draft,
+        # Requests must outlast the delays, or a node that lags would never catch up.
+        node=draft.node | {"request_timeout_ns": 5 * unit, "entries_max": 256},
+        network=replace(draft.network, weather=weather),
+        at_once=rng.choice((1, 2, 3)),
+    )
+
+
+def _drifting(rng: random.Random, draft: Draft) -> Draft:
+    """Make clocks drift so fast that their differences dwarf the latency of messages.
+
+    Also keep election time-outs near their minimum, and shorten the clients' time-out so that they
+    soon ask another node.
+    """
+    unit = rng.choice((200, 300)) * MS
+    config = structs.replace(draft.config, operation_timeout_ms=unit // MS)
+    node = draft.node | {
+        "election_timeout_min_ns": unit,
+        "election_timeout_max_ns": 6 * unit // 5,
+        "heartbeat_interval_ns": unit // 10,
+        "commit_news_delay_ns": 0,
+    }
+    draft = replace(draft, config=config, node=node, network=NetworkOptions(), disk=DiskOptions())
+    draft = coarse(draft)
+    least_ppm = draft.clock.drift_max_ppm * 2 // 3
+    return replace(draft, clock=replace(draft.clock, drift_min_ppm=least_ppm))
+
+
+def _flapping(rng: random.Random, draft: Draft) -> Draft:
+    """Change a run's settings so that faults come about as fast as elections, under heavy load."""
+    unit = int(draft.node["election_timeout_min_ns"] or 0)
+    return replace(
+        draft,
+        config=structs.replace(draft.config, concurrency=20, rate_hz=150.0),
+        pace=replace(
+            draft.pace,
+            duration_min_ns=unit * 3 // 2,
+            duration_max_ns=unit * rng.choice((3, 5)),
+            recovery_ns=unit // rng.choice((10, 2)),
+            interval_ns=5 * unit // 2,
+        ),
+        at_once=1,
+    )
+
+
+def _peaceful(rng: random.Random, draft: Draft) -> Draft:
+    """Make the network and the disks fast and reliable, and make the scheduled faults long.
+
+    This exposes liveness bugs: a lack of progress during a fault cannot be blamed on slowness.
+    """
+    unit = rng.choice((100, 200)) * MS
+    return replace(
+        draft,
+        config=structs.replace(draft.config, time_s=15.0, rate_hz=50.0),
+        node=draft.node
+        | {
+            "election_timeout_min_ns": unit,
+            "election_timeout_max_ns": 2 * unit,
+            "heartbeat_interval_ns": unit // 5,
+            "fanout": NODES_MAX,
+            "entries_max": 256,
+        },
+        network=NetworkOptions(latency_max_ns=2 * MS),
+        disk=DiskOptions(sync_max_ns=3 * MS),
+        pace=Pace(
+            first_ns=rng.choice((1, 3)) * SECOND,
+            duration_min_ns=17 * unit,
+            duration_max_ns=30 * unit,
+            recovery_ns=rng.choice((1, 10)) * unit,
+            interval_ns=27 * unit,
+            tail_ns=2 * SECOND,
+        ),
+        rare=0.0,
+        at_once=1,
+    )
+
+
+def coarse(draft: Draft) -> Draft:
+    """Set the nodes' limit on clock drift to 90%, and let clocks drift up to that limit.
+
+    A correct leader shortens its lease by 90% to be safe. One that shortens it too little then
+    keeps answering reads long after its lease should have ended.
+    """
+    allowed = 900_000
+    # Two clocks that drift at this rate in opposite directions are just within the limit.
+    drift = allowed * PPM // (2 * PPM + allowed)
+    return replace(
+        draft,
+        node=draft.node | {"clock_drift_max_ppm": allowed},
+        clock=ClockOptions(drift_max_ppm=drift),
+    )
+
+
+def compacting(rng: random.Random) -> Settings:
+    """Pick random snapshot settings that make nodes compact their logs all the time."""
+    return {
+        "snapshot_entries_max": rng.choice((1, 3, 10, 100)),
+        "log_keep": rng.choice((0, 1, 5, 50)),
+        "snapshot_chunk_bytes": rng.choice((2_000, 20_000, 256 * 1024)),
+    }
+
+
+def narrow(rng: random.Random) -> Settings:
+    """Pick byte limits for batches and uncommitted entries, so low that busy nodes hit them."""
+    return {
+        "batch_bytes_max": ENTRIES_BYTES_MAX,
+        "uncommitted_bytes_max": rng.choice((500, 2_000)),
+    }

@@ -1,0 +1,70 @@
+"""Decide which mutants can be caught in live runs, and choose runs that provoke their bugs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec import structs
+
+from hearsay.lab.exploration.guided_swarm import (
+    FAULTS_FOR,
+    OPTIONS_FOR,
+    OVERLAPPING,
+    QUIET_HZ,
+    SHOWN_BY,
+)
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+
+NOT_LIVE: Final[Mapping[Need, str]] = {
+    Need.PEACE: "needs checks of time limits, and the timing of live runs is too noisy for that",
+    Need.DELAY: "needs messages delayed for a whole election",
+    Need.STRAGGLING: "needs messages delayed for several elections",
+    Need.COMPACTION: "needs more frequent snapshots than live nodes take",
+    Need.SMALL_BATCHES: "needs smaller batches of entries than live nodes send",
+    Need.OVERLOAD: "needs lower size limits for batches and backlogs than live nodes have",
+    Need.CHAINS: "needs longer chains of sync sources than live nodes form",
+    Need.CLOCK_DRIFT: "needs clocks that drift throughout the run",
+    Need.GATEWAY: "needs clients that let followers forward their requests",
+}
+"""The reasons why some bugs cannot be hunted in live runs, keyed by the bug's trigger (``Need``).
+
+Each reason is printed after the name of a bug.
+"""
+
+
+def why_not_live(mutant: Mutant) -> str | None:
+    """Return why a bug cannot be hunted in a live cluster; ``None`` if it can."""
+    return next((NOT_LIVE[need] for need in mutant.needs if need in NOT_LIVE), None)
+
+
+def live_config(mutant: Mutant | None, seed: int, time_s: float) -> RunOptions:
+    """Return the options of a live run in which ``mutant`` is likely to show.
+
+    If ``mutant`` is ``None``, the nodes are correct.
+    """
+    if mutant is None:
+        return RunOptions(seed=seed, time_s=time_s)
+    kinds = {kind for need in mutant.needs for kind in FAULTS_FOR.get(need, ())}
+    workloads = [names[0] for need, names in SHOWN_BY.items() if need in mutant.needs]
+    config = RunOptions(
+        seed=seed,
+        workload=workloads[0] if workloads else "register",
+        nodes=mutant.nodes_min,
+        faults=tuple(sorted(kinds)),
+        at_once=OVERLAPPING if Need.OVERLAP in mutant.needs else None,
+        time_s=time_s,
+        concurrency=10,
+        bug=mutant.name,
+        reads=(
+            Consistency.LEASE if Need.LEASE_READS in mutant.needs else Consistency.LINEARIZABLE
+        ).value,
+        options={
+            name: value
+            for need in mutant.needs
+            for name, value in OPTIONS_FOR.get(need, {}).items()
+        },
+    )
+    return structs.replace(config, rate_hz=QUIET_HZ) if Need.QUIET in mutant.needs else config

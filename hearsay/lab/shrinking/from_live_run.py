@@ -1,0 +1,74 @@
+"""Convert a live run into a simulated one with the same calls and faults.
+
+No seed repeats a live run, since threads and networks decide its timing.  But the same calls can
+be made and the same faults injected in a simulated cluster.  Everything else is drawn from a seed,
+and can be drawn again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from hearsay.driver.driver import Phase
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Event, Invoked, Note
+from hearsay.histories.journal import read_journal
+from hearsay.histories.op import Nanos
+from hearsay.lab.shrinking.simpler_plans import with_seed
+from hearsay.lab.simulated.run import SETTLE_MAX, Plan, fitting_schedule
+from hearsay.runs.record import RunRecord, Script
+from hearsay.runs.store import RunDirectory
+from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.workloads.generators.scripted import script_of
+
+
+def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
+    """Return the plan of a simulated run with the same calls and faults as the live ``run``.
+
+    Raises:
+        BadInput: The run cannot be simulated, or one of its files is malformed.
+        HistoryError: Its journal is malformed.
+    """
+    config = record.config
+    if config.system is not None:
+        raise BadInput(
+            f"{run.path}: this run tested {config.system},"
+            " but only Hearsay's own cluster can be simulated"
+        )
+    main_phase = _main_phase(read_journal(run.journal).events, config.time_s)
+    return Plan(
+        config=config,
+        schedule=fitting_schedule(run, config),
+        world=WorldOptions(nodes=config.nodes),
+        script=Script(
+            calls=script_of(main_phase, config.concurrency),
+            final_reads=True,
+            settle_max_ns=SETTLE_MAX,
+        ),
+    )
+
+
+def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
+    """Return the invocations of the workload's main phase: the ``time_s`` seconds that it runs for.
+
+    Times are counted from the start of that phase. In a simulated run it starts at time 0; in a
+    live run it starts when the nodes are ready.
+    """
+    notes = {event.text: event.time for event in events if isinstance(event, Note)}
+    began = notes.get(Phase.MAIN.value, 0)
+    return [
+        replace(event, time=Nanos(event.time - began))
+        for event in events
+        if isinstance(event, Invoked) and event.time - began <= time_s * 1e9
+    ]
+
+
+def worlds(plan: Plan) -> Iterator[Plan]:
+    """Yield ``plan``, then an endless series of copies that differ only in their seeds."""
+    yield plan
+    seed = plan.config.seed
+    while True:
+        seed += 1
+        yield with_seed(plan, seed)

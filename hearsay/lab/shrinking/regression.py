@@ -1,0 +1,177 @@
+"""Store a shrunk run as a regression test: a small file that people can read and tests can run.
+
+Each step (a call or a fault) is one line.  The file determines the run completely, so the run stays
+the same when workloads change or plans are drawn differently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+from msgspec import Struct
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Invalid
+from hearsay.errors import BadInput
+from hearsay.files import read_json, writing
+from hearsay.lab.shrinking.shrink import Failure, Shrinking, Spent, failures_in, story_of
+from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
+from hearsay.lab.simulated.run import CORRECT, Plan, simulate
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import SCHEMA_VERSION, Script, as_of
+from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.workloads.generators.scripted import ScriptedCall
+
+
+class Regression(Struct, frozen=True, kw_only=True):
+    """A plan and the failure that it shows.
+
+    Attributes:
+        checker, kind: The checker that fails, and the kind of anomaly that it finds.
+        story: A description of the calls and faults, for human readers only.
+    """
+
+    schema_version: int = SCHEMA_VERSION
+    checker: str
+    kind: str
+    story: tuple[str, ...]
+    config: RunOptions
+    world: WorldOptions
+    final_reads: bool
+    settle_max_ns: int
+    faults: tuple[Timed, ...]
+    calls: tuple[ScriptedCall, ...]
+
+    @property
+    def failure(self) -> Failure:
+        return Failure(self.checker, self.kind)
+
+    @property
+    def steps(self) -> int:
+        """Return the number of faults and operations."""
+        return len(self.faults) + len(self.calls)
+
+    @property
+    def plan(self) -> Plan:
+        script = Script(
+            calls=self.calls, final_reads=self.final_reads, settle_max_ns=self.settle_max_ns
+        )
+        nothing = Schedule(steps=(heal_at(0),))
+        plan = Plan(config=self.config, schedule=nothing, world=self.world, script=script)
+        return with_faults(plan, self.faults)
+
+    def fails(self) -> bool:
+        """Run the plan, and return whether it still shows the failure."""
+        return self.failure.is_in(simulate(self.plan).verdict_by(self.checker, Budget()))
+
+    def accuses_correct_nodes(self) -> bool:
+        """Run the plan on correct nodes, and return whether any checker finds a violation."""
+        return isinstance(simulate(self.plan, CORRECT).verdict(Budget()), Invalid)
+
+
+def regression_of(plan: Plan, failure: Failure) -> Regression:
+    """Return the regression test of a plan that was shrunk."""
+    script = script_of(plan)
+    return Regression(
+        checker=failure.checker,
+        kind=failure.kind,
+        story=story_of(plan),
+        config=plan.config,
+        world=plan.world,
+        final_reads=script.final_reads,
+        settle_max_ns=script.settle_max_ns,
+        faults=faults_of(plan),
+        calls=calls_of(plan),
+    )
+
+
+def shrunk(
+    plan: Plan, judging: Callable[[], Budget], spent: Callable[[], bool]
+) -> Regression | None:
+    """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
+
+    Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
+    then no longer fails, return ``None``. ``judging()`` returns the checkers' budget for one run.
+    Shrinking stops early once ``spent()`` is true.
+    """
+    failures = failures_in(simulate(plan).verdicts(judging()))
+    shrinking = Shrinking(plan, failures, judging=judging, may_go_on=lambda _: not spent())
+    with suppress(Spent, BadInput):
+        shrinking.search()
+    if shrinking.best.script is None:
+        return None
+    return regression_of(shrinking.best, shrinking.failure)
+
+
+def encode(regression: Regression) -> bytes:
+    """Encode as JSON, with one line for each field and each step."""
+    fields = [
+        f' "{name}": {_listed(value) if isinstance(value, tuple) else _plain(value)}'
+        for name, value in ((name, getattr(regression, name)) for name in _FIELDS)
+    ]
+    return ("{\n" + ",\n".join(fields) + "\n}\n").encode()
+
+
+def write_regression(path: Path, regression: Regression) -> None:
+    """Write the file; raise ``EnvironmentFailure`` if that fails."""
+    with writing(path):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(encode(regression))
+
+
+def read_regression(path: Path) -> Regression:
+    """Read a file; raise ``BadInput`` if it is missing, malformed or of an unknown version."""
+    read = read_json(path, Regression, SCHEMA_VERSION)
+    config = as_of(read.schema_version, read.config)
+    return msgspec.structs.replace(read, schema_version=SCHEMA_VERSION, config=config)
+
+
+def read_steps(directory: Path) -> dict[str, int]:
+    """Return the number of steps of each regression test in ``directory``, by the file's stem."""
+    return {path.stem: read_regression(path).steps for path in sorted(directory.glob("*.json"))}
+
+
+def pytest_file(regression: Regression, data: str) -> str:
+    """Return the source of a pytest module for ``regression``.
+
+    The module loads the regression from a JSON file in its own directory. ``data`` is the name of
+    that file.
+    """
+    steps = "\n".join(f"    {line}" for line in regression.story)
+    name = regression.config.bug or f"seed_{regression.config.seed}"
+    expected = "" if regression.config.bug is None else "    assert REGRESSION.fails()\n"
+    return f'''"""Written by ``hearsay shrink``.
+
+{steps}
+
+{regression.failure}
+"""
+
+from pathlib import Path
+
+from hearsay.lab.shrinking.regression import read_regression
+
+REGRESSION = read_regression(Path(__file__).with_name("{data}"))
+
+
+def test_{name.replace("-", "_")}() -> None:
+{expected}    assert not REGRESSION.accuses_correct_nodes()
+'''
+
+
+_FIELDS: Final = Regression.__struct_fields__
+
+
+def _listed(values: tuple[Any, ...]) -> str:
+    if not values:
+        return "[]"
+    return "[\n" + ",\n".join(f"  {_plain(value)}" for value in values) + "\n ]"
+
+
+def _plain(value: Any) -> str:
+    return msgspec.json.format(msgspec.json.encode(value), indent=0).decode()

@@ -1,0 +1,418 @@
+"""Shrink a failing simulated run to the fewest steps (calls and faults) that still fail.
+
+The search tries smaller plans, called candidates. It keeps a candidate if the same checker finds
+the same kind of anomaly. If the nodes have a planted bug, there is a second condition: the
+candidate must not be invalid with correct nodes.
+
+Much in a run depends on chance, and each step that is dropped changes all later random draws. So
+some candidates are also tried with a few other seeds.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import combinations
+from math import comb
+from typing import Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from hearsay.checker.base import Budget
+from hearsay.checker.delta_debugging import ddmin, descend
+from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.notation import describe_call
+from hearsay.lab.shrinking import simpler_plans as simpler
+from hearsay.lab.simulated.run import CORRECT, Plan, Simulated, simulate
+from hearsay.nemesis.schedule import Timed
+from hearsay.system_under_test.names import MS
+from hearsay.workloads.generators.scripted import ScriptedCall, script_of
+
+Item = TypeVar("Item")
+
+WORLDS: Final = 3
+"""The number of other seeds to try when a smaller plan does not fail with its own seed."""
+
+SHORT: Final = 2_000 * MS
+"""Shrinking halves a run's duration only while the half is longer than this, in nanoseconds."""
+
+FEW_STEPS: Final = 30
+"""The expensive shrinking passes are tried only if at most this many calls and faults remain."""
+SHIFTS: Final = (-1, 1, -2, 2, -3, 3, -5, 5, -10, 10)
+"""The offsets, in milliseconds, by which shrinking tries to move all faults at once.
+
+Shrinking removes random delays, so calls get faster, and a fault must move to hit the same call.
+"""
+
+CHOICES_MAX: Final = 60
+"""The most subsets of one size that shrinking tries from a run's calls and faults.
+
+With 10 calls and faults, it tries the 10 singles and the 45 pairs, but not the 120 triples.
+"""
+
+NODES_MIN: Final = 3
+"""Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
+
+PREFERRED: Final = ("raft", "linearizable")
+"""The checkers whose failures shrinking prefers, best first: they need few calls and faults."""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """The failure that a shrunk run must still show: a kind of anomaly, and its checker."""
+
+    checker: str
+    kind: str
+
+    def __str__(self) -> str:
+        return f"{self.checker}: {self.kind}"
+
+    def is_in(self, verdict: Verdict) -> bool:
+        return isinstance(verdict, Invalid) and any(
+            anomaly.kind == self.kind for anomaly in verdict.anomalies
+        )
+
+
+def failures_in(verdicts: dict[str, Verdict]) -> tuple[Failure, ...]:
+    """Return the distinct failures in ``verdicts``, those of ``PREFERRED`` checkers first."""
+    found = dict.fromkeys(
+        Failure(name, anomaly.kind)
+        for name, verdict in verdicts.items()
+        if isinstance(verdict, Invalid)
+        for anomaly in verdict.anomalies
+    )
+    last = len(PREFERRED)
+    rank = {name: number for number, name in enumerate(PREFERRED)}
+    return tuple(sorted(found, key=lambda failure: rank.get(failure.checker, last)))
+
+
+class Spent(Exception):
+    """Raised when the budget for shrinking is used up."""
+
+
+class Shrinking:
+    """A search for smaller plans that fail.  ``best`` is always the smallest one found so far."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        failures: Sequence[Failure],
+        *,
+        judging: Callable[[], Budget],
+        may_go_on: Callable[[Shrinking], bool],
+        saw: Callable[[Shrinking], None] = lambda _: None,
+    ) -> None:
+        """Prepare to shrink ``plan``.
+
+        Args:
+            failures: The failures that ``plan`` shows; shrinking preserves the earliest one.
+            judging: Returns the budget of the checkers for one run.
+            may_go_on: Called before a run; if it returns false, the search raises ``Spent``. The
+                first runs, which turn the workload into a fixed list of calls, are exempt.
+            saw: Called after each run.
+        """
+        self.best = plan
+        self.failures = tuple(failures)
+        self.runs = 0
+        self.doing = "recording the calls of the clients"
+        self._judging = judging
+        self._may_go_on = may_go_on
+        self._saw = saw
+        self._known: dict[bytes, bool] = {}
+
+    # --- the question ------------------------------------------------------------------
+
+    def fails(self, plan: Plan) -> bool:
+        """Return whether ``plan`` shows the failure; if so, it becomes ``best``."""
+        key = _key(plan)
+        if key not in self._known:
+            self._known[key] = self._shows(plan)
+        if self._known[key]:
+            self.best = plan
+        return self._known[key]
+
+    def fails_somewhere(self, plan: Plan) -> bool:
+        """Return whether ``plan`` fails with its own seed, or with one of a few others."""
+        seeds = (plan.config.seed, *range(WORLDS))
+        return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
+
+    def _shows(self, plan: Plan) -> bool:
+        if not simpler.is_possible(plan):
+            return False
+        try:
+            shown = self._shown_in(self._run(plan))
+        except Spent:
+            raise
+        except Exception:  # noqa: BLE001  A crash is not the failure being shrunk.
+            return False
+        if not shown:
+            return False
+        return plan.config.bug is None or not self._accuses_correct_nodes(plan)
+
+    def _shown_in(self, simulated: Simulated) -> tuple[Failure, ...]:
+        names = dict.fromkeys(failure.checker for failure in self.failures)
+        verdicts = {name: simulated.verdict_by(name, self._judging()) for name in names}
+        return tuple(one for one in self.failures if one.is_in(verdicts[one.checker]))
+
+    def _accuses_correct_nodes(self, plan: Plan) -> bool:
+        return isinstance(simulate(plan, CORRECT).verdict(self._judging()), Invalid)
+
+    def _run(self, plan: Plan) -> Simulated:
+        # A plan without a script cannot be stored, so the budget applies only once there is one.
+        if self.best.script is not None and not self._may_go_on(self):
+            raise Spent
+        simulated = simulate(plan)
+        self.runs += 1
+        self._saw(self)
+        return simulated
+
+    # --- the search --------------------------------------------------------------------
+
+    def search(self) -> None:
+        """Shrink until nothing more can be left out.
+
+        Raises:
+            BadInput: The run no longer fails once its workload is replaced by a fixed list of the
+                same calls. Shrinking works on that list, so it cannot begin.
+            Spent: The budget ran out first; ``best`` is still usable.
+        """
+        self._write_down()
+        self._choose_failure()
+        steps = steps_of(self.best) + 1
+        while steps_of(self.best) < steps:
+            steps = steps_of(self.best)
+            for doing, work in (
+                ("ending early", self._end_early),
+                ("dropping operations", self._drop_calls),
+                ("dropping faults", self._drop_faults),
+                ("making clocks, disks and network less random", self._calm),
+                ("aiming faults at specific nodes", self._name_targets),
+                ("dropping settings", self._drop_settings),
+                ("dropping clients", self._drop_workers),
+                ("shortening times", self._shorten),
+                ("dropping nodes", self._drop_nodes),
+                ("dropping single calls and faults", self._drop_steps),
+                ("keeping only a few calls and faults", self._try_few),
+                ("simplifying faults", self._simplify_faults),
+                ("simplifying operations", self._simplify_calls),
+            ):
+                self.doing = doing
+                work()
+        self.doing = "rounding times"
+        self._round()
+
+    def _write_down(self) -> None:
+        """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
+        if self.best.script is not None:
+            return
+        events, concurrency = simulate(self.best).events, self.best.config.concurrency
+        plans = (
+            plan
+            for after in (False, True)
+            for plan in simpler.scripts(
+                self.best, script_of(events, concurrency, after_answers=after)
+            )
+        )
+        if not any(self.fails(plan) for plan in plans):
+            raise BadInput(
+                "the run cannot be shrunk: it no longer fails when its recorded calls are replayed"
+            )
+
+    @property
+    def failure(self) -> Failure:
+        """Return the failure of the smallest plan found so far (``self.best``)."""
+        return self._shown_in(simulate(self.best))[0]
+
+    def _choose_failure(self) -> None:
+        """Keep only the first of the run's failures, so that everything after it can be cut off."""
+        if len(self.failures) > 1:
+            self.doing = "finding the first failure"
+            self._end_early()
+            self.failures = self._shown_in(self._run(self.best))[:1]
+            self._known.clear()
+
+    def _end_early(self) -> None:
+        def earlier(plan: Plan) -> Iterator[Plan]:
+            times = simpler.moments(plan)
+            last = times[-1]
+            for share in (1, 2, 4, 6, 7):  # In eighths of the run.
+                yield simpler.ended(plan, max(MS, last * share // 8 // MS * MS))
+            if 1 < len(times) <= FEW_STEPS:
+                yield simpler.ended(plan, max(MS, times[-2]))
+
+        end = simpler.end_of(self.best) // 2 // MS * MS
+        while end > SHORT and self.fails_somewhere(simpler.ended(self.best, end)):
+            end = end // 2 // MS * MS
+        descend(self.best, earlier, self._fails_anew)
+
+    def _calm(self) -> None:
+        steady = next(simpler.calmer(self.best), None)
+        if steady is None or self.fails_somewhere(steady):
+            return
+        # Some failures need a fault right after a call, and calls are faster without random delays.
+        # So try shifting the faults.
+        shifts = SHIFTS if steps_of(steady) <= FEW_STEPS and simpler.faults_of(steady) else ()
+        if any(self.fails(simpler.shifted(steady, shift * MS)) for shift in shifts):
+            return
+        descend(self.best, simpler.calmer, self._fails_anew)
+
+    def _drop_nodes(self) -> None:
+        for nodes in range(NODES_MIN, self.best.config.nodes):
+            if self.fails_somewhere(simpler.with_nodes(self.best, nodes)):
+                return
+
+    def _name_targets(self) -> None:
+        faults = simpler.faults_of(self.best)
+        simulated = self._run(self.best)
+        began = {e.fault: e for e in simulated.events if isinstance(e, FaultBegan)}
+        if self.fails(simpler.with_faults(self.best, simpler.certain(faults, began))):
+            return
+        for number, event in began.items() if len(faults) <= FEW_STEPS // 3 else ():
+            one = simpler.certain(simpler.faults_of(self.best), {number: event})
+            self.fails(simpler.with_faults(self.best, one))
+
+    def _drop_faults(self) -> None:
+        self._ddmin(simpler.faults_of, simpler.with_faults)
+
+    def _drop_calls(self) -> None:
+        self._ddmin(simpler.calls_of, simpler.with_calls)
+
+    def _drop_settings(self) -> None:
+        self._ddmin(lambda plan: tuple(plan.world.node.items()), simpler.with_settings)
+        self._ddmin(lambda plan: tuple(plan.config.options.items()), simpler.with_options)
+
+    def _ddmin(
+        self,
+        items: Callable[[Plan], tuple[Item, ...]],
+        with_items: Callable[[Plan, Iterable[Item]], Plan],
+    ) -> None:
+        def fails(chosen: tuple[Item, ...]) -> bool:
+            # A candidate that drops at least half of the items is worth trying with other seeds.
+            ask = self.fails if len(chosen) * 2 > len(items(self.best)) else self.fails_somewhere
+            return ask(with_items(self.best, chosen))
+
+        ddmin(items(self.best), fails)
+
+    def _drop_workers(self) -> None:
+        if not simpler.calls_of(self.best) and self.best.config.concurrency == 1:
+            return
+        any(self.fails(plan) for plan in simpler.fewer_workers(self.best))
+
+    def _drop_steps(self) -> None:
+        """Try to drop one fault or call at a time; try each smaller plan with other seeds, too."""
+
+        def shorter(plan: Plan) -> Iterator[Plan]:
+            calls, faults = simpler.calls_of(plan), simpler.faults_of(plan)
+            for number in reversed(range(len(faults))):
+                yield simpler.with_faults(plan, faults[:number] + faults[number + 1 :])
+            for number in reversed(range(len(calls))):
+                yield simpler.with_calls(plan, calls[:number] + calls[number + 1 :])
+
+        self._descend(shorter, self.fails_somewhere)
+
+    def _try_few(self) -> None:
+        """Try every plan that keeps just one step (a call or a fault), then every pair, and so on.
+
+        This helps when steps can only be dropped together, so that dropping them singly gets stuck.
+        """
+        calls, faults = simpler.calls_of(self.best), simpler.faults_of(self.best)
+        steps: tuple[Timed | ScriptedCall, ...] = (*faults, *calls)
+        for size in range(1, len(steps) - 1):
+            if comb(len(steps), size) > CHOICES_MAX:
+                return
+            for chosen in combinations(steps, size):
+                plan = simpler.with_calls(self.best, [c for c in chosen if c in calls])
+                plan = simpler.with_faults(plan, [f for f in chosen if f in faults])
+                if self.fails_somewhere(plan):
+                    return
+
+    def _simplify_faults(self) -> None:
+        def variants(plan: Plan) -> Iterator[Plan]:
+            faults = simpler.faults_of(plan)
+            for number, step in enumerate(faults):
+                for fault in simpler.simpler_faults(step.fault):
+                    one = replace(step, fault=fault)
+                    yield simpler.with_faults(plan, (*faults[:number], one, *faults[number + 1 :]))
+
+        self._descend(variants, self.fails)
+
+    def _simplify_calls(self) -> None:
+        def variants(plan: Plan) -> Iterator[Plan]:
+            calls = simpler.calls_of(plan)
+            for number, scripted in enumerate(calls):
+                for call in simpler.simpler_calls(scripted.call):
+                    one = dataclasses.replace(scripted, call=call)
+                    yield simpler.with_calls(plan, (*calls[:number], one, *calls[number + 1 :]))
+
+        self._descend(variants, self.fails)
+        self.fails(simpler.plain_names(self.best))
+
+    def _shorten(self) -> None:
+        number = 0
+        while number < len(times := simpler.moments(self.best)):
+            gap = times[number] - (times[number - 1] if number else 0)
+            # The first step waits for an election, which may come earlier with another seed.
+            fails = self.fails if number else self.fails_somewhere
+            parts = (gap * eighths // 8 // (10 * MS) * 10 * MS for eighths in (2, 4, 6))
+            for shorter in (10 * MS, 100 * MS, 1000 * MS, *parts):
+                if 0 < shorter < gap and fails(simpler.nearer(self.best, number, shorter)):
+                    break
+            number += 1
+
+    def _round(self) -> None:
+        """Round the times of calls and faults, wherever the run still fails afterwards."""
+        if any(self.fails(simpler.rounded(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)):
+            return
+        number = 0
+        while number < len(simpler.moments(self.best)):
+            for unit in (1000 * MS, 100 * MS, 10 * MS, MS):
+                if self._fails_anew(simpler.postponed(self.best, number, unit)):
+                    break
+            number += 1
+
+    def _descend(
+        self, variants: Callable[[Plan], Iterator[Plan]], fails: Callable[[Plan], bool]
+    ) -> None:
+        """Replace ``self.best`` by its first variant that fails, and repeat until none fails.
+
+        The callback ``fails`` updates ``self.best`` itself, possibly with another seed than the
+        variant had. Each round therefore starts from ``self.best``, not from the variant.
+        """
+        while any(fails(plan) for plan in variants(self.best)):
+            pass
+
+    def _fails_anew(self, plan: Plan) -> bool:
+        return _key(plan) != _key(self.best) and self.fails(plan)
+
+
+def steps_of(plan: Plan) -> int:
+    """Return the number of faults and operations."""
+    return len(simpler.faults_of(plan)) + len(simpler.calls_of(plan))
+
+
+def story_of(plan: Plan) -> tuple[str, ...]:
+    """Describe the faults and calls of ``plan`` in words, one per line, in order of time."""
+    told: list[tuple[int, str]] = [
+        (step.at_ns, f"{step.fault.describe()}{_lasting(step.duration_ns)}")
+        for step in simpler.faults_of(plan)
+    ]
+    told += [
+        (c.at_ns, f"client {c.worker}: {describe_call(c.call)}") for c in simpler.calls_of(plan)
+    ]
+    return tuple(f"{_seconds(time)} s  {what}" for time, what in sorted(told, key=lambda t: t[0]))
+
+
+def _lasting(duration_ns: int) -> str:
+    return f" for {_seconds(duration_ns)} s" if duration_ns else ""
+
+
+def _seconds(time_ns: int) -> str:
+    return f"{time_ns / 1e9:g}"
+
+
+def _key(plan: Plan) -> bytes:
+    return msgspec.json.encode((plan.config, plan.schedule, plan.world, plan.script))

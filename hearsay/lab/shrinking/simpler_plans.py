@@ -1,0 +1,457 @@
+"""Pure functions that derive simpler plans; ``shrink`` tests whether those still fail."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import count
+from typing import Any, Final
+
+from msgspec.structs import asdict, replace
+
+from hearsay.histories.call import Call, CompareAndSet, Txn, Write
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.op import Nanos
+from hearsay.lab.simulated.run import SETTLE_MAX, Plan
+from hearsay.nemesis.fault import (
+    BadWeather,
+    BumpClock,
+    CrashAt,
+    DriftClock,
+    Fault,
+    FlipBit,
+    Halves,
+    Impair,
+    Isolate,
+    Kill,
+    LoseDisk,
+    LosePower,
+    OneWay,
+    RemoveNode,
+    ReplaceNode,
+    SkewClock,
+    SlowDisk,
+    SlowLinks,
+    StrobeClock,
+    TearLog,
+    Terminate,
+    kind_of,
+)
+from hearsay.nemesis.faults.network import CUT, Partition
+from hearsay.nemesis.schedule import Schedule, Timed, heal_at
+from hearsay.nemesis.target import Named, Target
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import Script
+from hearsay.system_under_test import names
+from hearsay.system_under_test.conditions import Meddled
+from hearsay.system_under_test.control import Moment
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
+from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
+from hearsay.system_under_test.names import MS, SECOND
+from hearsay.workloads.generators.scripted import ScriptedCall
+from hearsay.workloads.options import Setting
+
+QUICKLY: Final = 10 * SECOND
+"""A short time limit for settling, which suffices for small runs; tried before ``SETTLE_MAX``."""
+
+_CUT: Final = re.compile(r"(\w+) -x-> (\w+)")
+"""Matches one cut link, such as "n0 -x-> n1", in the output of ``describe_cuts``."""
+
+VALUES: Final = ("value", "expected", "replacement", "element")
+"""The fields of calls that hold stored values."""
+
+
+def faults_of(plan: Plan) -> tuple[Timed, ...]:
+    """Return the faults, without the healing at the end."""
+    return plan.schedule.steps[:-1]
+
+
+def script_of(plan: Plan) -> Script:
+    assert plan.script is not None, "a plan needs a script of calls before it can be shrunk"
+    return plan.script
+
+
+def calls_of(plan: Plan) -> tuple[ScriptedCall, ...]:
+    return script_of(plan).calls
+
+
+def end_of(plan: Plan) -> int:
+    """Return when the run's main phase ends and healing begins, in nanoseconds."""
+    return round(plan.config.time_s * 1e9)
+
+
+# --- scripts -------------------------------------------------------------------------------
+
+
+def scripts(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[Plan]:
+    """Yield variants of ``plan`` in which clients make a fixed list of calls, the simplest first.
+
+    The argument ``calls`` lists what the clients did when ``plan`` ran. The variants differ in how
+    long they wait for the cluster to settle, and in whether the final reads are left out, taken
+    from the list, or made anew.
+    """
+    end = end_of(plan)
+    main = tuple(call for call in calls if call.at_ns < end)
+    last = max((call.at_ns for call in calls), default=0)
+    for settle_max in (QUICKLY, SETTLE_MAX):
+        for chosen, final_reads in ((main, False), (calls, False), (main, True)):
+            script = Script(calls=chosen, final_reads=final_reads, settle_max_ns=settle_max)
+            longer = max(end, last + MS) if chosen is calls else end
+            config = replace(plan.config, time_s=longer / 1e9)
+            yield dataclasses.replace(plan, config=config, script=script)
+
+
+def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
+    script = replace(script_of(plan), calls=tuple(calls))
+    return dataclasses.replace(plan, script=script)
+
+
+def with_faults(plan: Plan, faults: Iterable[Timed]) -> Plan:
+    """Replace the plan's faults; healing follows once the run time and all faults are over."""
+    chosen = tuple(faults)
+    last = max((step.at_ns + step.duration_ns for step in chosen), default=0)
+    kinds = tuple(dict.fromkeys(kind_of(step.fault) for step in chosen))
+    return dataclasses.replace(
+        plan,
+        config=replace(plan.config, faults=kinds),
+        schedule=Schedule(steps=(*chosen, heal_at(max(last, end_of(plan))))),
+    )
+
+
+def with_seed(plan: Plan, seed: int) -> Plan:
+    """Return the plan with every random choice drawn from ``seed``.
+
+    The options that override the seed for a part of the run, ``reseeded`` and ``branches``, are
+    cleared.
+    """
+    return dataclasses.replace(
+        plan, config=replace(plan.config, seed=seed, reseeded={}, branches={})
+    )
+
+
+def _with_world(plan: Plan, **changes: Any) -> Plan:
+    return dataclasses.replace(plan, world=dataclasses.replace(plan.world, **changes))
+
+
+def is_possible(plan: Plan) -> bool:
+    """Return whether the plan's node settings form a valid ``NodeConfig``."""
+    settings: dict[str, Any] = dict(plan.world.node)
+    try:
+        NodeConfig(id=names.NodeId("n0"), members=(names.NodeId("n0"),), **settings)
+    except ValueError:
+        return False
+    return True
+
+
+def with_settings(plan: Plan, settings: Iterable[tuple[str, int | str | None]]) -> Plan:
+    """Return the plan with only these node settings; every other setting has its default."""
+    return _with_world(plan, node=dict(settings))
+
+
+def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
+    """Return the plan with these options of the workload; all others have their defaults."""
+    return dataclasses.replace(plan, config=replace(plan.config, options=dict(options)))
+
+
+# --- time ----------------------------------------------------------------------------------
+
+
+def ended(plan: Plan, end: int) -> Plan:
+    """End the plan at ``end`` ns: drop later calls and faults, and cut active faults short."""
+    faults = [
+        replace(step, duration_ns=Nanos(min(step.duration_ns, end - step.at_ns)))
+        for step in faults_of(plan)
+        if step.at_ns < end
+    ]
+    config = replace(plan.config, time_s=end / 1e9)
+    calls = (call for call in calls_of(plan) if call.at_ns < end)
+    return with_faults(with_calls(dataclasses.replace(plan, config=config), calls), faults)
+
+
+def moments(plan: Plan) -> tuple[int, ...]:
+    """Return the sorted, distinct times at which a call starts, or a fault starts or ends.
+
+    The end of the plan's run time is added as the last item; later times are left out.
+    """
+    times: set[int] = {call.at_ns for call in calls_of(plan)}
+    for step in faults_of(plan):
+        times |= {step.at_ns, step.at_ns + step.duration_ns}
+    end = end_of(plan)
+    return tuple(sorted({time for time in times if time < end} | {end}))
+
+
+def retimed(plan: Plan, move: Callable[[int], int]) -> Plan:
+    """Return the plan with each time t replaced by ``move(t)``, which must preserve order."""
+    calls = [dataclasses.replace(call, at_ns=Nanos(move(call.at_ns))) for call in calls_of(plan)]
+    faults = []
+    for step in faults_of(plan):
+        began, over = move(step.at_ns), move(step.at_ns + step.duration_ns)
+        faults.append(replace(step, at_ns=Nanos(began), duration_ns=Nanos(over - began)))
+    config = replace(plan.config, time_s=max(MS, move(end_of(plan))) / 1e9)
+    return with_faults(with_calls(dataclasses.replace(plan, config=config), calls), faults)
+
+
+def rounded(plan: Plan, unit: int) -> Plan:
+    """Round all times in the plan to a multiple of ``unit`` nanoseconds."""
+    return retimed(plan, lambda time: (time + unit // 2) // unit * unit)
+
+
+def shifted(plan: Plan, shift: int) -> Plan:
+    """Move all faults ``shift`` nanoseconds later (earlier if negative); calls stay in place."""
+    faults = faults_of(plan)
+    by = max(shift, -faults[0].at_ns) if faults else 0
+    return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))
+
+
+def postponed(plan: Plan, number: int, unit: int) -> Plan:
+    """Return the plan with one of its times rounded up to a multiple of ``unit``.
+
+    That time is ``moments(plan)[number]``. Everything after it is delayed by the same amount.
+    """
+    time_was = moments(plan)[number]
+    missing = -time_was % unit
+    return retimed(plan, lambda time: time + missing if time >= time_was else time)
+
+
+def nearer(plan: Plan, number: int, gap: int) -> Plan:
+    """Return the plan with the idle time before one of its events shortened to ``gap`` nanoseconds.
+
+    That event is at ``moments(plan)[number]``. It and all later events move earlier accordingly.
+    """
+    times = moments(plan)
+    before = times[number - 1] if number else 0
+    saved = times[number] - before - gap
+    return retimed(plan, lambda time: time - saved if time >= times[number] else time)
+
+
+# --- nodes and clients ---------------------------------------------------------------------
+
+
+def with_nodes(plan: Plan, nodes: int) -> Plan:
+    """Return the plan with fewer nodes.  Faults aimed at a node that is gone hit another one."""
+
+    def renamed(target: Target) -> Target:
+        if not isinstance(target, Named):
+            return target
+        nodes_left = dict.fromkeys(
+            names.NodeId(f"n{int(name[1:]) % nodes}") for name in target.nodes
+        )
+        return Named(tuple(nodes_left))
+
+    config = replace(plan.config, nodes=nodes)
+    fewer = dataclasses.replace(_with_world(plan, nodes=nodes), config=config)
+    return with_faults(fewer, (replace(s, fault=_aimed(s.fault, renamed)) for s in faults_of(plan)))
+
+
+def fewer_workers(plan: Plan) -> Iterator[Plan]:
+    """Yield up to three plans with fewer workers, the fewest first.
+
+    1. One worker makes all calls.
+    2. Workers without calls are dropped; the rest are numbered in the order of their first calls.
+    3. As in 2, but each worker keeps its number modulo the number of nodes, since that decides
+       which node it contacts first.
+    """
+    used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
+    nodes = plan.config.nodes
+    kept: dict[int, int] = {}
+    for worker in used:
+        same_contact = count(worker % nodes, nodes)
+        kept[worker] = next(n for n in same_contact if n not in kept.values())
+    for numbers in (dict.fromkeys(used, 0), {w: n for n, w in enumerate(used)}, kept):
+        calls = (dataclasses.replace(c, worker=numbers[c.worker]) for c in calls_of(plan))
+        config = replace(plan.config, concurrency=max(numbers.values(), default=0) + 1)
+        fewer = dataclasses.replace(with_calls(plan, calls), config=config)
+        if config.concurrency < plan.config.concurrency or fewer != plan:
+            yield fewer
+
+
+def plain_names(plan: Plan) -> Plan:
+    """Rename keys to k0, k1 ... and integer values to 1, 2 ... in the order of their first use."""
+    keys: dict[str, str] = {}
+    values: dict[int, int] = {}
+
+    def named(call: Any) -> Any:
+        changes: dict[str, Any] = {"key": keys.setdefault(call.key, f"k{len(keys)}")}
+        for field, value in asdict(call).items():
+            if field in VALUES and isinstance(value, int) and not isinstance(value, bool):
+                changes[field] = values.setdefault(value, len(values) + 1)
+        if isinstance(call, Txn):
+            changes["micro"] = tuple(named(step) for step in call.micro)
+        return replace(call, **changes)
+
+    calls = [dataclasses.replace(c, call=named(c.call)) for c in calls_of(plan)]
+    return with_calls(plan, calls)
+
+
+def simpler_calls(call: Call) -> Iterator[Call]:
+    """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
+    match call:
+        case CompareAndSet(key=key, replacement=value):
+            yield Write(key, value)
+        case Txn(micro=micro) if len(micro) > 1:
+            for number in reversed(range(len(micro))):
+                yield replace(call, micro=(*micro[:number], *micro[number + 1 :]))
+        case _:
+            pass
+
+
+# --- the world -----------------------------------------------------------------------------
+
+STEADY: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, jitter=0.0)
+"""A network without randomness, in which every message takes one millisecond."""
+
+
+def calmer(plan: Plan) -> Iterator[Plan]:
+    """Yield plans with less randomness in links, disks or clocks, or with default client options.
+
+    The first plan combines several such changes; each later plan has just one.
+    """
+    world, config = plan.world, plan.config
+    calm = WorldOptions(nodes=world.nodes, node=world.node, network=STEADY, disk=_steady(world))
+    usual = RunOptions(seed=0)
+    steady = dataclasses.replace(
+        plan,
+        world=calm,
+        config=replace(
+            config, rate_hz=usual.rate_hz, operation_timeout_ms=usual.operation_timeout_ms
+        ),
+    )
+    changes: tuple[Mapping[str, Any], ...] = (
+        {"network": STEADY},
+        {"network": dataclasses.replace(world.network, weather=STEADY.weather)},
+        {"network": dataclasses.replace(world.network, jitter=0.0)},
+        {"disk": _steady(world)},
+        {"clock": ClockOptions()},
+        {"rare": 0.0},
+    )
+    settings: tuple[Mapping[str, Any], ...] = (
+        {"reads": Consistency.LINEARIZABLE.value},
+        {"operation_timeout_ms": usual.operation_timeout_ms},
+        {"rate_hz": usual.rate_hz},
+    )
+    candidates = [steady]
+    candidates += [_with_world(plan, **change) for change in changes]
+    candidates += [
+        dataclasses.replace(plan, config=replace(config, **change)) for change in settings
+    ]
+    yield from (candidate for candidate in candidates if candidate != plan)
+
+
+def _steady(world: WorldOptions) -> DiskOptions:
+    """Return a disk on which every sync takes two milliseconds. Crashes affect it as before."""
+    return dataclasses.replace(world.disk, sync_min_ns=2 * MS, sync_max_ns=2 * MS, hiccup=0.0)
+
+
+# --- faults --------------------------------------------------------------------------------
+
+
+def certain(faults: Sequence[Timed], began: Mapping[int, FaultBegan]) -> tuple[Timed, ...]:
+    """Replace the target of each fault, such as "the leader", by the nodes that it actually hit.
+
+    The argument ``began`` maps the index of a fault to its ``FaultBegan`` event in the journal.
+    """
+    return tuple(
+        replace(step, fault=_named(step.fault, began[number])) if number in began else step
+        for number, step in enumerate(faults)
+    )
+
+
+def _named(fault: Fault, began: FaultBegan) -> Fault:
+    hit = Named(tuple(names.NodeId(node) for node in began.nodes))
+    match fault:
+        case Halves():
+            return Isolate(hit)
+        case OneWay():
+            cuts = _CUT.findall(began.detail)
+            ends = (dict.fromkeys(names.NodeId(cut[end]) for cut in cuts) for end in (0, 1))
+            return OneWay(*(Named(tuple(nodes)) for nodes in ends)) if cuts else fault
+        case _:
+            return _aimed(fault, lambda _: hit)
+
+
+def _aimed(fault: Fault, aim: Callable[[Target], Target]) -> Fault:
+    """Return the same fault with ``aim`` applied to its targets."""
+    match fault:
+        case OneWay(source=source, dest=dest):
+            return OneWay(aim(source), aim(dest))
+        case _ if hasattr(fault, "target"):
+            aimed: Fault = replace(fault, target=aim(fault.target))
+            return aimed
+        case _:
+            return fault
+
+
+def simpler_faults(fault: Fault) -> Iterator[Fault]:
+    """Yield faults that do less or are easier to describe, the simplest first."""
+    match fault:
+        case LosePower(target=target, torn=torn):
+            yield Kill(target)
+            if torn:
+                yield LosePower(target)
+        case Terminate(target=target) | TearLog(target=target):
+            yield Kill(target)
+        case ReplaceNode(target=target):
+            yield Kill(target)
+            yield LoseDisk(target)
+            yield RemoveNode(target)
+        case FlipBit(target=target) | LoseDisk(target=target):
+            yield Kill(target)
+            yield LosePower(target)
+        case CrashAt(target=target, moment=moment, count=count):
+            yield Kill(target)
+            if count > 1:
+                yield CrashAt(target, moment, 1)
+                yield CrashAt(target, moment, count // 2)
+            if moment is Moment.ANY:
+                yield CrashAt(target, Moment.PERSIST, 1)
+        case BadWeather():
+            yield from _better_weather(fault)
+        case Impair(what=Meddled() as meddled) if meddled.probability < 1:
+            certain = replace(meddled, probability=1.0)
+            yield replace(fault, what=certain)
+        case Partition(how=how) if how != CUT:
+            yield replace(fault, how=CUT)
+        case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
+            if jitter:
+                yield SlowLinks(target, latency)
+            yield from (
+                SlowLinks(target, names.Nanos(ns), jitter) for ns in _rounder(latency, jitter)
+            )
+        case SlowDisk(target=target, latency_ns=latency):
+            yield from (SlowDisk(target, names.Nanos(ns)) for ns in _rounder(latency, 1))
+        case BumpClock(target=target, offset_ns=offset):
+            sign = 1 if offset > 0 else -1
+            yield from (BumpClock(target, sign * ns) for ns in _rounder(abs(offset), 1))
+        case SkewClock(target=target, offset_ns=offset):
+            yield BumpClock(target, offset)
+        case StrobeClock(target=target, offset_ns=offset):
+            yield BumpClock(target, offset)
+            yield SkewClock(target, offset)
+        case DriftClock(target=target, ppm=ppm) if ppm % 1_000:
+            yield DriftClock(target, round(ppm, -3))
+        case _:
+            pass
+
+
+def _better_weather(fault: BadWeather) -> Iterator[BadWeather]:
+    names = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
+    if len(names) > 1:
+        yield from (replace(fault, **{name: 0.0}) for name in names)
+    for name in names:
+        if getattr(fault, name) < 1.0:
+            yield replace(fault, **{name: 1.0})  # A probability of 1 is the simplest.
+
+
+def _rounder(time: int, least: int) -> Iterator[int]:
+    """Yield ``time`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
+
+    Skip results that are zero, less than ``least``, or equal to ``time``.
+    """
+    for unit in (SECOND, 100 * MS, 10 * MS, MS):
+        near = (time + unit // 2) // unit * unit
+        if near >= max(least, 1) and time % unit:
+            yield near

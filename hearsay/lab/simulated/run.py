@@ -1,0 +1,222 @@
+"""Make one simulated run in memory, from its plan to its journal and traces."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from msgspec import structs
+
+from hearsay.checker.base import Budget
+from hearsay.checker.raft.coverage import visited
+from hearsay.checker.verdict import Verdict, combine
+from hearsay.driver.planning import driver_of, node_names, session_timeouts
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Event
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.history import History
+from hearsay.histories.op import Nanos
+from hearsay.histories.pairing import pair
+from hearsay.judging.analysis import checks_of
+from hearsay.judging.asked import checkers_of
+from hearsay.lab.simulated.executor import SimulatedRun
+from hearsay.lab.simulated.promises import promises_of
+from hearsay.lab.simulated.traces import node_events
+from hearsay.nemesis.errors import NemesisError
+from hearsay.nemesis.fitting import check_fits
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import Script
+from hearsay.runs.resolve import clients_of, opening_of, workload_of
+from hearsay.runs.store import RunDirectory
+from hearsay.seeds import derive
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster, WorldOptions
+from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
+
+SETTLE_MAX: Final = Nanos(120_000_000_000)
+"""The time limit, in nanoseconds, for a healed cluster to settle.
+
+The limit is generous, because nodes may catch up entry by entry, and waiting in virtual time costs
+little.
+"""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """Everything that determines a simulated run: equal plans give equal runs.
+
+    ``script`` fixes the calls that clients make. If it is ``None``, the workload generates the
+    calls from the seed.
+    """
+
+    config: RunOptions
+    schedule: Schedule
+    world: WorldOptions
+    script: Script | None = None
+
+    @property
+    def settle_max(self) -> Nanos:
+        return SETTLE_MAX if self.script is None else Nanos(self.script.settle_max_ns)
+
+
+def branched(plan: Plan, at_ns: int, seed: int) -> Plan:
+    """Return a plan that runs like ``plan`` until ``at_ns``, and is then reseeded with ``seed``."""
+    earlier = {moment: other for moment, other in plan.config.branches.items() if moment < at_ns}
+    config = structs.replace(plan.config, branches={**earlier, at_ns: seed})
+    return replace(plan, config=config)
+
+
+def read_plan(run: RunDirectory) -> Plan:
+    """Return the plan of a stored simulated run.
+
+    Raises:
+        BadInput: ``run.json`` or ``schedule.json`` is broken, or the run was a live one.
+    """
+    record = run.read_record()
+    if record.world is None:
+        raise BadInput(
+            f"{run.path}: a live run cannot be repeated exactly; to run the same test again:"
+            f" {record.command}"
+        )
+    return Plan(
+        config=record.config,
+        schedule=fitting_schedule(run, record.config),
+        world=record.world,
+        script=record.script,
+    )
+
+
+def fitting_schedule(run: RunDirectory, config: RunOptions) -> Schedule:
+    """Read the fault schedule of ``run``, and check that it fits the cluster of ``config``.
+
+    Raises:
+        BadInput: ``schedule.json`` is broken, or does not fit the cluster.
+    """
+    schedule = run.read_schedule()
+    try:
+        check_fits(schedule, node_names(config))
+    except NemesisError as error:
+        raise BadInput(f"{run.schedule}: {error}") from error
+    return schedule
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Simulated:
+    """The records of a simulated run that is over.
+
+    Attributes:
+        events: The journal.
+        traces: The events that each node recorded, by its name.
+        problem: The reason why the run is incomplete, or ``None``.
+        steps: The number of events that the scheduler executed.
+        time: The virtual time that passed, in nanoseconds.
+    """
+
+    plan: Plan
+    events: Sequence[Event]
+    traces: Mapping[str, Sequence[NodeEvent]]
+    problem: str | None
+    steps: int
+    time: Nanos
+
+    def history(self) -> History:
+        return pair(self.events)
+
+    def states(self) -> frozenset[int]:
+        """Return the abstract states that the cluster visited: the coverage of this run."""
+        return visited(self.traces, self.events)
+
+    def verdicts(self, budget: Budget) -> dict[str, Verdict]:
+        """Return the verdict of every checker, by its name."""
+        return {name: check() for name, check in self._checks(budget).items()}
+
+    def verdict_by(self, checker: str, budget: Budget) -> Verdict:
+        """Return the verdict of one checker.  Raises ``KeyError`` if there is none of that name."""
+        return self._checks(budget)[checker]()
+
+    def _checks(self, budget: Budget) -> dict[str, Callable[[], Verdict]]:
+        plan = self.plan
+        return checks_of(
+            checkers_of(plan.config),
+            self.events,
+            self.history(),
+            self.traces,
+            budget,
+            promises=promises_of(plan.world),
+        )
+
+    def verdict(self, budget: Budget) -> Verdict:
+        return combine(self.verdicts(budget).values())
+
+
+def mutant_of(plan: Plan) -> Mutant:
+    """Return the mutant that ``plan.config.bug`` names, or ``CORRECT`` if it names none."""
+    return CORRECT if plan.config.bug is None else CATALOGUE[plan.config.bug]
+
+
+CORRECT = Mutant(name="correct", summary="Correct nodes.", breaks=())
+
+
+def simulate(
+    plan: Plan,
+    mutant: Mutant | None = None,
+    make_network: Callable[..., SimulatedNetwork] = SimulatedNetwork,
+) -> Simulated:
+    """Simulate ``plan`` to its end.
+
+    The nodes have the bug ``plan.config.bug``, if any; ``mutant`` overrides that.
+    ``make_network`` can replace the simulated network, to record its messages for example.
+    """
+    mutant = mutant_of(plan) if mutant is None else mutant
+    config = plan.config
+    chosen = workload_of(config)
+    streams: dict[tuple[str, ...], random.Random] = {}
+
+    def stream(*path: str) -> random.Random:
+        return streams.setdefault(path, config.stream(*path))
+
+    cluster = SimulatedCluster(
+        plan.world,
+        lambda name: stream("world", name),
+        rules=mutant.rules,
+        wrap_storage=mutant.storage,
+        make_network=make_network,
+    )
+    driver = driver_of(
+        config, chosen, plan.schedule, settle_max=plan.settle_max, script=plan.script
+    )
+    run = SimulatedRun(
+        driver=driver,
+        cluster=cluster,
+        workload=chosen,
+        opening=opening_of(config, plan.schedule),
+        schedule=plan.schedule,
+        rng=stream("injection"),
+        timeouts=session_timeouts(config),
+        policy=clients_of(config).policy,
+        reads=Consistency(config.reads),
+    )
+
+    def branch(seed: int) -> None:
+        """Draw all further random choices from ``seed``."""
+        for path, rng in streams.items():
+            rng.setstate(derive(seed, *path).getstate())
+        cluster.redraw()
+        driver.redraw(derive(seed, "workload"))
+
+    for at_ns, seed in config.branches.items():
+        cluster.scheduler.at(at_ns, branch, seed)
+    run.run()
+    return Simulated(
+        plan=plan,
+        events=run.events,
+        traces={node: node_events(trace) for node, trace in cluster.traces.items()},
+        problem=run.problem,
+        steps=cluster.scheduler.events,
+        time=Nanos(cluster.scheduler.now),
+    )

@@ -1,0 +1,224 @@
+"""Carry out what the driver decides, in real time: calls of clients and steps of the nemesis."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Coroutine
+from typing import Any, Final, Protocol, TypeAlias, assert_never
+
+from msgspec.structs import replace
+
+from hearsay.driver.driver import Driver, Phase
+from hearsay.driver.effects import (
+    AwaitSettled,
+    CloseClient,
+    Dispatch,
+    Effect,
+    Finished,
+    HealCluster,
+    Inject,
+    OpenClient,
+    ProbeConnectivity,
+    Undo,
+    WaitUntil,
+    WriteEvent,
+)
+from hearsay.driver.nemesis_steps import NemesisSteps
+from hearsay.errors import EnvironmentFailure
+from hearsay.histories.call import Call
+from hearsay.histories.cluster.event import Completed, Event
+from hearsay.histories.journal import JournalWriter
+from hearsay.histories.op import Nanos, ProcessId
+from hearsay.nemesis.schedule import Schedule
+from hearsay.systems.base import OperationClient, RunningSystem
+from hearsay.wall_clock import RunClock
+
+NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
+
+STEP_TIMEOUT_S: Final = 40.0
+"""The time limit for one step of the nemesis, such as injecting or undoing a fault.
+
+A step that hangs must not delay the healing of other faults. But a step may have to start a node,
+so the limit is longer than the slowest start.
+"""
+
+
+class Watcher(Protocol):
+    """An observer of a live run, such as a progress display."""
+
+    def saw(self, event: Event) -> None: ...
+
+    def entered(self, phase: Phase, over: Nanos) -> None:
+        """Note that ``phase`` begins; ``over`` is its deadline, if it has a time limit."""
+
+
+class LiveRun:
+    """One live run, which happens in a single event loop."""
+
+    def __init__(
+        self,
+        *,
+        driver: Driver,
+        system: RunningSystem,
+        schedule: Schedule,
+        journal: JournalWriter,
+        clock: RunClock,
+        rng: random.Random,
+        watcher: Watcher,
+    ) -> None:
+        self._driver = driver
+        self._system = system
+        self._journal = journal
+        self._clock = clock
+        self.watcher = watcher
+        self._clients: dict[ProcessId, OperationClient] = {}
+        self._calls: dict[ProcessId, asyncio.Task[None]] = {}
+        self._closing: set[asyncio.Task[None]] = set()
+        self._nemesis = NemesisSteps(
+            driver=driver,
+            system=system,
+            schedule=schedule,
+            rng=rng,
+            now=clock.now,
+            obey=self._tell,
+            patience=lambda: asyncio.timeout(STEP_TIMEOUT_S),
+        )
+        self._steps: asyncio.Queue[NemesisStep] = asyncio.Queue()
+        self._input = asyncio.Event()
+        self._wait_until = Nanos(0)
+        self._failure: BaseException | None = None
+        self._problem: str | None = None
+        self._interrupts: set[str] = set()
+
+    async def run(self) -> str | None:
+        """Run until the driver has finished.
+
+        Returns:
+            The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
+
+        Raises:
+            UnwritableHistory: The journal cannot be written.
+            OutOfControl, UserCodeFailed: A node could not be killed, paused or resumed.
+            EnvironmentFailure: The driver gave up by itself, because a generator raised.
+        """
+        nemesis = self._task(self._take_steps())
+        self._system.on_death = self._node_died
+        try:
+            self._obey(self._driver.start(self._clock.now()))
+            phase: Phase | None = None
+            while not self._driver.finished:
+                self._obey(self._driver.poll(self._clock.now()))
+                if self._driver.phase is not phase and self._driver.phase is not None:
+                    phase = self._driver.phase
+                    self.watcher.entered(phase, self._driver.phase_over)
+                await self._wait_for_input()
+                if self._failure is not None:
+                    raise self._failure
+        finally:
+            self._system.on_death = None
+            nemesis.cancel()
+            for call in self._calls.values():
+                call.cancel()
+            closing = (client.close() for client in self._clients.values())
+            await asyncio.gather(*closing, *self._closing, return_exceptions=True)
+        if self._problem is not None and self._problem not in self._interrupts:
+            raise EnvironmentFailure(f"a bug in Hearsay, so there is no verdict: {self._problem}")
+        return self._problem
+
+    def interrupt(self, reason: str) -> None:
+        """Make no more calls, heal all faults, and finish.  A signal handler may call this."""
+        self._interrupts.add(reason)
+        self._tell(self._driver.interrupt(reason, self._clock.now()))
+
+    def log_alarmed(self, node: str, line: str, pattern: str) -> None:
+        """Record that a node has logged a line that matches an alarm pattern."""
+        self._tell(self._driver.log_alarmed(node, line, pattern, self._clock.now()))
+
+    # --- effects ---------------------------------------------------------------
+
+    def _obey(self, effects: tuple[Effect, ...]) -> None:
+        for effect in effects:
+            match effect:
+                case WriteEvent(event=event):
+                    if isinstance(event, Completed):
+                        event = replace(event, node=self._clients[event.process].asked)
+                    self._journal.write(event)
+                    self.watcher.saw(event)
+                case OpenClient(process=process, contact=contact):
+                    self._clients[process] = self._system.client(process, contact)
+                case CloseClient(process=process):
+                    self._close(process)
+                case Dispatch(process=process, call=call):
+                    self._calls[process] = self._task(self._call(process, call))
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
+                    self._steps.put_nowait(effect)
+                case WaitUntil(time=time):
+                    self._wait_until = time
+                case Finished(problem=problem):
+                    self._problem = problem
+                case _:
+                    assert_never(effect)
+
+    def _tell(self, effects: tuple[Effect, ...]) -> None:
+        self._obey(effects)
+        self._input.set()
+
+    async def _wait_for_input(self) -> None:
+        if not self._driver.finished:
+            seconds = max(0, self._wait_until - self._clock.now()) / 1e9
+            try:
+                async with asyncio.timeout(seconds):
+                    await self._input.wait()
+            except TimeoutError:
+                pass
+        self._input.clear()
+
+    def _task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.get_running_loop().create_task(work)
+        task.add_done_callback(self._ended)
+        return task
+
+    def _ended(self, task: asyncio.Task[None]) -> None:
+        # A bug or a full disk must end the run, and not vanish in a task that nobody awaits.
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._failure = self._failure or error
+            self._input.set()
+
+    # --- calls -----------------------------------------------------------------
+
+    async def _call(self, process: ProcessId, call: Call) -> None:
+        outcome = await self._clients[process].call(call)
+        self._calls.pop(process, None)
+        self._tell(self._driver.completed(process, outcome, self._clock.now()))
+
+    def _close(self, process: ProcessId) -> None:
+        if (call := self._calls.pop(process, None)) is not None:
+            call.cancel()
+        closing = self._task(self._clients.pop(process).close())
+        self._closing.add(closing)
+        closing.add_done_callback(self._closing.discard)
+
+    # --- faults ----------------------------------------------------------------
+
+    async def _take_steps(self) -> None:
+        """Take the steps of the nemesis one after another; each ends before the next begins."""
+        while True:
+            await self._take_step(await self._steps.get())
+
+    async def _take_step(self, step: NemesisStep) -> None:
+        now = self._clock.now
+        match step:
+            case Inject() | Undo() | HealCluster():
+                await self._nemesis.take(step)
+            case ProbeConnectivity():
+                self._tell(self._driver.probed(await self._system.unreachable(), now()))
+            case AwaitSettled(until=until):
+                seconds = max(0, until - now()) / 1e9
+                settled, detail, who = await self._system.settled(seconds)
+                self._tell(self._driver.settled(settled, detail, now(), who))
+            case _:
+                assert_never(step)
+
+    def _node_died(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
+        self._tell(self._driver.node_died(node, status, last_lines, self._clock.now()))

@@ -1,0 +1,199 @@
+"""Make one live run, from its configuration to its journal."""
+
+from __future__ import annotations
+
+import asyncio
+import resource
+import signal
+import threading
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from hearsay.driver.planning import driver_of
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.journal import JournalWriter
+from hearsay.judging.asked import checkers_of
+from hearsay.lab.cluster.system import LiveSystem
+from hearsay.live.executor import LiveRun, Watcher
+from hearsay.live.loop_errors import LoopErrors
+from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
+from hearsay.nemesis import schedule as schedules
+from hearsay.nemesis.errors import ProxyUnavailable, UnsupportedFault
+from hearsay.nemesis.fault import FillDisk, LosePower
+from hearsay.nemesis.faults.clock import ClockFault
+from hearsay.nemesis.inject import check_supported
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import RunOptions
+from hearsay.runs.resolve import clients_of, opening_of, workload_of
+from hearsay.runs.seal import seal
+from hearsay.runs.store import RunDirectory
+from hearsay.seeds import derive
+from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.systems.base import RunningSystem
+from hearsay.systems.clocked import ClockedOwnSystem
+from hearsay.systems.faults.fake_time import find_library
+from hearsay.systems.faults.syncs import build_library
+from hearsay.systems.interface.system import System
+from hearsay.systems.processes import OwnSystem
+from hearsay.wall_clock import RunClock
+from hearsay.workloads.base import Workload
+
+FIRST_SETTLING_MAX_S: Final = 40.0
+"""The time that a system may take to settle before the run, once all its nodes are ready."""
+
+
+@dataclass(frozen=True, slots=True)
+class Incomplete:
+    """The reason why a run ended early. Its exit code is ``code``, unless the verdict is worse."""
+
+    reason: str
+    code: ExitCode
+
+
+async def run_live(
+    config: RunOptions,
+    run: RunDirectory,
+    schedule: Schedule,
+    clock: RunClock,
+    watcher: Watcher,
+    *,
+    system: System | None = None,
+    stop_on_violation: bool = False,
+) -> Incomplete | None:
+    """Run a cluster with clients and faults; write the journal and the traces to ``run``.
+
+    On SIGINT or SIGTERM the faults are healed, the nodes are stopped, and the records are kept.
+
+    Args:
+        system: The user's system that ``config`` names, as ``prepare`` returns it; ``None`` for
+            Hearsay's own cluster.
+        stop_on_violation: If true, end the run as soon as a violation is certain.
+
+    Returns:
+        The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
+
+    Raises:
+        BadInput: The workload is unknown, the workload does not support ``stop_on_violation``, or
+            the system does not support one of the faults.
+        UserCodeFailed: The user's code is wrong, and there are no answers to judge.
+        EnvironmentFailure: A process or port was not available, the system did not settle before
+            the run, or a node could not be killed.
+        UnwritableHistory: The journal could not be written.
+    """
+    chosen = workload_of(config)
+    monitor = monitor_for(chosen.name, checkers_of(config)) if stop_on_violation else None
+    run.schedule.write_bytes(schedules.encode(schedule))
+    driver = driver_of(config, chosen, schedule)
+    _allow_many_connections()
+    try:
+        running = _system(config, chosen, schedule, run, system)
+        await _check_supported(schedule, running)
+        opening = opening_of(config, schedule)
+        with JournalWriter(run.journal, opening) as journal, LoopErrors() as errors:
+            async with AsyncExitStack() as stopping, errors.cancelling():
+                await stopping.enter_async_context(running)
+                await _await_first_settling(config, run, running)
+                live = LiveRun(
+                    driver=driver,
+                    system=running,
+                    schedule=schedule,
+                    journal=journal,
+                    clock=clock,
+                    rng=derive(config.seed, "injection"),
+                    watcher=watcher,
+                )
+                if monitor is not None:
+                    live.watcher = StopOnViolation(watcher, monitor, live.interrupt)
+                if isinstance(running, OwnSystem):
+                    running.theirs.on_wrong = live.interrupt
+                    running.on_alarm = live.log_alarmed
+                problem = await _interruptible(live)
+        if isinstance(running, OwnSystem):
+            running.theirs.check()
+    except UnsupportedFault as error:
+        raise BadInput(f"--faults: {error}") from error
+    except (LiveError, ProxyUnavailable) as error:
+        raise EnvironmentFailure(str(error)) from error
+    seal(run)
+    if isinstance(running, OwnSystem) and running.theirs.wrong is not None:
+        return Incomplete(running.theirs.wrong, ExitCode.BAD_INPUT)
+    return None if problem is None else Incomplete(problem, ExitCode.INCONCLUSIVE)
+
+
+async def _check_supported(schedule: Schedule, system: RunningSystem) -> None:
+    try:
+        check_supported((step.fault for step in schedule.steps), system)
+    except UnsupportedFault as error:
+        # The system holds ports and files even before ``__aenter__``.
+        await system.__aexit__(None, None, None)
+        raise BadInput(f"--faults: {error}") from error
+
+
+async def _await_first_settling(
+    config: RunOptions, run: RunDirectory, system: RunningSystem
+) -> None:
+    """Wait until ``system`` has settled: a system that never worked cannot be tested.
+
+    Raises:
+        UserCodeFailed: The user's code is wrong.
+        EnvironmentFailure: The system did not settle in time.
+    """
+    has_settled, obstacle, _ = await system.settled(FIRST_SETTLING_MAX_S)
+    if isinstance(system, OwnSystem):
+        system.theirs.check()
+    if not has_settled and config.bug is None:  # A planted bug may well be the reason.
+        raise EnvironmentFailure(
+            f"the system did not settle within {FIRST_SETTLING_MAX_S:g} s of its start, so nothing"
+            f" was tested: {obstacle}; see the logs in {run.nodes}"
+        )
+
+
+def _system(
+    config: RunOptions,
+    chosen: Workload,
+    schedule: Schedule,
+    run: RunDirectory,
+    theirs: System | None,
+) -> RunningSystem:
+    rng = derive(config.seed, "system")
+    if theirs is None:
+        return LiveSystem(config, chosen, run.nodes, rng)
+    faults = [step.fault for step in schedule.steps]
+    needs_library = any(isinstance(fault, LosePower | FillDisk) for fault in faults)
+    make: Callable[..., OwnSystem] = OwnSystem
+    if any(isinstance(fault, ClockFault) for fault in faults):
+        make = partial(ClockedOwnSystem, library=find_library())
+    return make(
+        *(theirs, config.nodes, run.nodes, rng),
+        contact=clients_of(config).clients,
+        workload=chosen.name,
+        recorder=build_library(run.nodes / "syncs") if needs_library else None,
+    )
+
+
+def _allow_many_connections() -> None:
+    """Raise the limit of open files: a cut link keeps its dead connections open until it heals."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+async def _interruptible(live: LiveRun) -> str | None:
+    """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
+
+    Later signals are ignored until the event loop is closed: stopping the nodes takes seconds, and
+    the run cannot be judged if that is interrupted.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        return await live.run()  # Only the main thread can handle signals.
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(number, live.interrupt, "interrupted")
+    try:
+        return await live.run()
+    finally:
+        for number in (signal.SIGINT, signal.SIGTERM):
+            loop.add_signal_handler(number, lambda: None)

@@ -1,0 +1,78 @@
+"""Stop a live run at its first violation (``hearsay run --stop-on-violation``)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.errors import ForeignCall
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.verdict import Anomaly
+from hearsay.driver.driver import Phase
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Completed, Event, Invoked
+from hearsay.histories.op import Nanos
+from hearsay.live.executor import Watcher
+
+STATES_MAX = 20_000
+"""The linearizability check may try at most this many states for each new answer.
+
+The limit is small because the run is blocked during the check.
+"""
+
+
+def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMonitor[Any]:
+    """Return a monitor that checks linearizability while a workload runs.
+
+    Raises:
+        BadInput: None of ``checkers`` checks linearizability.
+    """
+    for checker in checkers:
+        if isinstance(checker, LinearizabilityChecker):
+            return LinearizabilityMonitor(checker.model, Budget(states_max=STATES_MAX))
+    raise BadInput(f"--stop-on-violation: {workload} cannot be checked during the run")
+
+
+class StopOnViolation:
+    """A watcher that stops the run when a monitor finds a violation."""
+
+    def __init__(
+        self,
+        watcher: Watcher,
+        monitor: LinearizabilityMonitor[Any],
+        stop: Callable[[str], None],
+    ) -> None:
+        """Pass events on to ``watcher``; call ``stop`` with the reason at the first violation."""
+        self._watcher = watcher
+        self._monitor: LinearizabilityMonitor[Any] | None = monitor
+        self._stop = stop
+
+    def entered(self, phase: Phase, over: Nanos) -> None:
+        self._watcher.entered(phase, over)
+
+    def saw(self, event: Event) -> None:
+        self._watcher.saw(event)
+        if self._monitor is None:
+            return
+        try:
+            anomaly = self._judge(self._monitor, event)
+        except ForeignCall:
+            # The model does not know this call.  The final verdict will say so; until then the run
+            # goes on without a monitor.
+            self._monitor = None
+            return
+        if anomaly is not None:
+            self._monitor = None
+            self._stop(f"stopped at a violation: {anomaly.explanation}")
+
+    @staticmethod
+    def _judge(monitor: LinearizabilityMonitor[Any], event: Event) -> Anomaly | None:
+        match event:
+            case Invoked(process=process, call=call, time=time):
+                return monitor.invoked(process, call, time)
+            case Completed(process=process, outcome=outcome, time=time):
+                return monitor.completed(process, outcome, time)
+            case _:
+                return None

@@ -1,0 +1,87 @@
+"""The data from which a report is made: plain values, taken from a run or a history file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from hearsay.checker.moments import visible_at
+from hearsay.checker.raft.life import ClusterLife
+from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.histories.cluster.event import Note
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import FOREVER
+from hearsay.report.messages import NO_MESSAGES, Messages
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The verdict of one checker, with the name by which users know it."""
+
+    name: str
+    verdict: Verdict
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReportData:
+    """Everything that the report of one run shows.
+
+    Attributes:
+        run_name: The name of the run in the store.
+        configuration: The options that determined the run, in the order in which they are shown.
+        replay_command: The command line that makes the run again, or checks the file again.
+        verdict: The combined verdict; the page repeats it and never forms its own.
+        checks: The verdicts that it was combined from.
+        cluster: The nodes' roles and terms over time, from their traces, with times on the
+            history's clock.
+        notes: The journal's notes, such as phases and nodes that died by themselves.
+        warnings: The reasons to read the verdict with care, such as a missed rate.
+        messages: Messages between clients and nodes, at least those around the violations.
+        routes: Maps an operation's index to a text that says which nodes it was sent to and which
+            one answered, where that is known.
+        is_timed: True if times are nanoseconds. Otherwise they only number the events in order.
+    """
+
+    run_name: str
+    configuration: Mapping[str, object]
+    replay_command: str
+    verdict: Verdict
+    checks: tuple[CheckResult, ...]
+    history: History
+    cluster: ClusterLife
+    notes: tuple[Note, ...] = ()
+    warnings: tuple[str, ...] = ()
+    messages: Messages = NO_MESSAGES
+    routes: Mapping[int, str] = field(default_factory=dict)
+    is_timed: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class AnomalySpan:
+    """The time at which an anomaly became visible (``at``), and the interval in which it arose.
+
+    All times are nanoseconds since the start of the run.
+    """
+
+    at: int
+    began: int
+    ended: int
+
+
+def numbered(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
+    """Yield ``(number, fault)`` pairs; a fault without a number gets its position, from 1."""
+    for position, fault in enumerate(faults, start=1):
+        yield position if fault.number is None else fault.number, fault
+
+
+def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
+    """Return when ``anomaly`` happened; ``None`` if no node event or operation dates it."""
+    named = frozenset({*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])})
+    ops = [history.op(index) for index in sorted(named) if index < len(history.ops)]
+    answers = [op.completed for op in ops if op.completed != FOREVER]
+    at = visible_at(anomaly, history)
+    if at is None:
+        return None
+    since = at if anomaly.since is None else anomaly.since
+    began = min([at, since, *(op.invoked for op in ops)])
+    return AnomalySpan(at=at, began=began, ended=max([at, anomaly.until or at, *answers]))

@@ -1,0 +1,253 @@
+"""Render the report of one run as a single HTML file, which needs no other file and no network."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from hashlib import sha256
+from typing import Final, assert_never
+
+from jinja2 import Environment
+
+from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
+from hearsay.errors import ReportError
+from hearsay.histories.history import FaultWindow
+from hearsay.histories.notation import event_number
+from hearsay.histories.quantities import counted
+from hearsay.lab.diagnosis.traced import seconds
+from hearsay.report import templating
+from hearsay.report.cycle_drawing import draw_cycle
+from hearsay.report.data import AnomalySpan, ReportData, numbered, span_of
+from hearsay.report.drawing import Drawing, draw
+from hearsay.report.measurements import FaultEffect, effect_of, summary_rows
+from hearsay.report.payload import (
+    evidence_of,
+    payload_of,
+    run_span,
+    sample_of,
+    to_script_json,
+)
+from hearsay.report.wording import visible
+from hearsay.runs.verdict_file import word
+
+SCRIPT: Final = "report.js"
+STYLES: Final = ("uPlot.min.css", "report.css")
+
+ANOMALIES_MAX: Final = 50
+"""The number of anomalies shown with their evidence; a broken node can cause thousands."""
+
+DETAIL_LINES_MAX: Final = 60
+
+DRAWING_WIDTH_MAX: Final = 720
+"""The widest drawing of operations, in pixels, that fits beside the drawing of the nodes.
+
+If the drawing is wider, the operations are listed instead.
+"""
+
+NEVER: Final = 2**63
+NOTES_MAX: Final = 500
+
+
+def render(report: ReportData) -> str:
+    """Return the page, ready to be written as UTF-8.
+
+    Raises:
+        ReportError: Anything went wrong.  The verdict stands, so callers should just warn.
+
+    Cost: O(n log n) in operations.  The page grows by about 40 bytes for each operation, up to
+    ``payload.TIMELINE_OPS_MAX`` of them.
+    """
+    try:
+        return _render(report)
+    except Exception as error:
+        # Catch everything: not even a bug in a report may cost the verdict of a run.
+        raise ReportError(
+            f"the report of {visible(report.run_name)} could not be made: "
+            f"{type(error).__name__}: {visible(str(error))}"
+        ) from error
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnomalyView:
+    """An anomaly as the page shows it.
+
+    Attributes:
+        number: Its place on the page, counted from 0.
+        is_first: True if it is the first of its kind.
+        checker: The checker that found it.
+        rule: The rule that it breaks.
+        span: The time at which it happened, or ``None`` if that is unknown.
+        drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
+        cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
+    """
+
+    number: int
+    anomaly: Anomaly
+    is_first: bool
+    checker: str
+    rule: str
+    span: AnomalySpan | None
+    drawing: Drawing | None
+    cycle: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FaultView:
+    number: int
+    fault: FaultWindow
+    effect: FaultEffect
+
+
+@dataclass(frozen=True, slots=True)
+class UnavailableView:
+    window: TimeSpan
+    during: tuple[FaultView, ...]
+
+
+def _render(report: ReportData) -> str:
+    columns = report.history.columns()
+    begin, end = run_span(report)
+    measured = stats(report.history)
+    faults = tuple(
+        FaultView(number=number, fault=fault, effect=effect_of(fault, columns, end))
+        for number, fault in numbered(report.history.faults)
+    )
+    script = _static(SCRIPT)
+    anomalies = anomaly_views(report)
+    shown = [view.anomaly for view in anomalies]
+    sample = sample_of(report.history, columns, evidence_of(report.verdict))
+    return (
+        _environment()
+        .get_template("report.html")
+        .render(
+            report=report,
+            tone=word(report.verdict),
+            headline=headline(report, anomalies),
+            anomalies=anomalies,
+            detail_lines_max=DETAIL_LINES_MAX,
+            drawing_width_max=DRAWING_WIDTH_MAX,
+            configuration={str(name): str(value) for name, value in report.configuration.items()},
+            rows=summary_rows(measured, columns),
+            faults=faults,
+            unavailable=tuple(
+                UnavailableView(window, _during(window, faults)) for window in measured.unavailable
+            ),
+            unavailable_after=UNAVAILABLE_AFTER,
+            notes=report.notes[:NOTES_MAX],
+            moment=seconds if report.is_timed else event_number,
+            begin=begin,
+            end=end,
+            script=script,
+            script_hash=base64.b64encode(sha256(script.encode()).digest()).decode("ascii"),
+            licence=_static("LICENSE"),
+            styles="\n".join(_static(name) for name in STYLES),
+            remark=sample.remark,
+            payload=to_script_json(
+                payload_of(report, shown, columns, sample, measured.unavailable)
+            ),
+        )
+    )
+
+
+def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
+    """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
+    match report.verdict:
+        case Valid():
+            tested = counted(len(report.history.ops), "operation")
+            suffered = counted(len(report.history.suffered), "fault")
+            return f"Nothing wrong was found in {tested} under {suffered}."
+        case Invalid(loss=loss):
+            first = _sentence(headline_of(anomalies[0].anomaly).said)
+            return f"{loss}. {first}" if loss else first
+        case Inconclusive(cause=cause, detail=detail):
+            return _sentence(f"{cause.value}: {detail}")
+        case _:
+            assert_never(report.verdict)
+
+
+def _sentence(text: str) -> str:
+    """Add a full stop to ``text``, and capitalize it unless it starts with a name such as n0."""
+    is_word = text.partition(" ")[0].isalpha()
+    return f"{text[:1].upper() if is_word else text[:1]}{text[1:].rstrip('.')}."
+
+
+def verdict_remark(verdict: Verdict) -> str:
+    """Return the text that the report's table of checks shows beside ``verdict``."""
+    match verdict:
+        case Valid(note=note):
+            return note
+        case Invalid(anomalies=anomalies):
+            return anomalies[0].explanation
+        case Inconclusive(cause=cause, detail=detail):
+            return f"{cause.value}: {detail}"
+        case _:
+            assert_never(verdict)
+
+
+def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
+    """Return the anomalies to show: the earliest of each kind first, then the remaining ones.
+
+    Both groups are in time order. The first violation is most often the cause of the others.
+    """
+    if not isinstance(report.verdict, Invalid):
+        return ()
+    history = report.history
+    moments = [(span_of(anomaly, history), anomaly) for anomaly in report.verdict.anomalies]
+    moments.sort(key=lambda each: NEVER if each[0] is None else each[0].at)
+    seen = set[str]()
+    firsts, others = (
+        list[tuple[AnomalySpan | None, Anomaly]](),
+        list[tuple[AnomalySpan | None, Anomaly]](),
+    )
+    for each in moments:
+        (others if each[1].kind in seen else firsts).append(each)
+        seen.add(each[1].kind)
+    return tuple(
+        AnomalyView(
+            number=number,
+            anomaly=anomaly,
+            is_first=number < len(firsts),
+            checker=_finder_of(anomaly, report),
+            rule=anomaly.rule or rule_broken_by(anomaly.kind),
+            span=span,
+            drawing=None
+            if anomaly.cycle
+            else draw(history, anomaly.evidence, is_timed=report.is_timed),
+            cycle=draw_cycle(anomaly, history),
+        )
+        for number, (span, anomaly) in enumerate([*firsts, *others][:ANOMALIES_MAX])
+    )
+
+
+def _finder_of(anomaly: Anomaly, report: ReportData) -> str:
+    for check in report.checks:
+        if isinstance(check.verdict, Invalid) and anomaly in check.verdict.anomalies:
+            return check.name
+    return ""
+
+
+def _during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
+    return tuple(
+        view
+        for view in faults
+        if view.fault.began <= window.ended and view.fault.ended >= window.began
+    )
+
+
+def _static(name: str) -> str:
+    return templating.static("hearsay.report", name)
+
+
+@cache
+def _environment() -> Environment:
+    return templating.environment(
+        "hearsay.report",
+        tone=word,
+        remark=verdict_remark,
+        sentence=_sentence,
+        headline=headline_of,
+    )

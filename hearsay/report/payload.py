@@ -1,0 +1,472 @@
+"""Collect the data that the HTML report's scripts draw, as one JSON value of bounded size."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from itertools import chain
+from typing import Final, TypeAlias, TypeVar
+
+import numpy as np
+
+from hearsay.checker.anomalies import headline_of
+from hearsay.checker.raft.life import FOLLOWER, ClusterLife, Point
+from hearsay.checker.stats import TimeSpan, peak_concurrency
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.histories.call import Call, Txn, function_of
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.columns import Columns, outcome_number
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import FOREVER, Op
+from hearsay.nemesis.kinds import meaning_of
+from hearsay.nemesis.partition import cuts_in, describe_silence
+from hearsay.report.cycle_drawing import names_in_cycle
+from hearsay.report.data import AnomalySpan, ReportData, numbered, span_of
+from hearsay.report.measurements import OK, Series, series_by_function, series_of
+from hearsay.report.messages import CLIENTS, KINDS, Messages
+from hearsay.report.packing import packed
+from hearsay.report.wording import (
+    describe_answer,
+    describe_call,
+    shortened,
+)
+from hearsay.system_under_test.control import Link
+from hearsay.system_under_test.names import MS
+
+Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
+
+TIMELINE_OPS_MAX: Final = 100_000
+"""The most operations that the timeline draws; rates and quantiles always use all of them."""
+
+ROWS_MAX: Final = 40
+"""Above this many processes, the timeline lets a new process reuse any finished process's row.
+
+In smaller histories, a row is reused only after a call that got no answer.
+"""
+
+UNKNOWN: Final = -1
+"""Marks a missing number in the report's JSON data, such as the latency of an unanswered call."""
+
+DOWN: Final = "down"
+ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader", DOWN)
+
+T = TypeVar("T")
+
+
+def to_script_json(value: Json) -> str:
+    """Return JSON that is safe inside a ``<script>`` element, whatever strings it holds.
+
+    It is plain ASCII, so that lone surrogates (which msgspec and UTF-8 refuse) survive as escapes.
+    It has no ``<``, ``>`` or ``&``, so that no string can close the element or open another one.
+    """
+    text = json.dumps(value, ensure_ascii=True, allow_nan=False, separators=(",", ":"))
+    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
+
+
+def evidence_of(verdict: Verdict) -> frozenset[int]:
+    """Return the indices of all operations that are evidence of an anomaly."""
+    if not isinstance(verdict, Invalid):
+        return frozenset()
+    return frozenset(index for anomaly in verdict.anomalies for index in anomaly.evidence)
+
+
+_LEAD: Final = 100 * MS
+
+
+def run_span(data: ReportData) -> tuple[int, int]:
+    """Return the start and end of the time span that the report shows, in nanoseconds.
+
+    The span starts with the first call or fault, or shortly before a node broke an invariant if
+    that was earlier. It ends with the last operation, fault or journal note. Node traces determine
+    the end only if there are none of those, since nodes may outlive the run and their clocks are
+    imprecise. If the history has real times, the span is at least 1 ms long, so that it can be
+    drawn.
+    """
+    history = data.history
+    seen = chain(
+        (op.invoked if op.completed == FOREVER else op.completed for op in history.ops),
+        (fault.ended for fault in history.faults),
+        (note.time for note in data.notes),
+    )
+    told = chain(
+        (lead.until_at for lead in data.cluster.leaderships),
+        (boot.at for boot in data.cluster.boots),
+    )
+    begun = (each.invoked for each in history.ops[:1]), (fault.began for fault in history.faults)
+    found = data.verdict.anomalies if isinstance(data.verdict, Invalid) else ()
+    broken = (
+        max(0, each.at - _LEAD) for each in found if each.at is not None and not each.evidence
+    )
+    first = min([min(chain(*begun), default=0), *broken])
+    last = max(seen, default=0) or max(told, default=0)
+    return first, max(last, first + (MS if data.is_timed else 1))
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """The operations to draw; ``remark`` explains the sampling, or is ``None`` if all are drawn."""
+
+    ops: tuple[Op, ...]
+    remark: str | None
+
+
+def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> Sample:
+    """Return the operations to draw: all of them, or at most about ``TIMELINE_OPS_MAX``.
+
+    Operations whose index is in ``evidence`` are always kept. So are failed and indeterminate ones,
+    if they number at most half of the limit. The rest is thinned out to every n-th operation, so
+    the result is deterministic.
+    """
+    count = len(history.ops)
+    if count <= TIMELINE_OPS_MAX:
+        return Sample(tuple(history.ops), None)
+    chosen = np.isin(columns.index, np.fromiter(evidence, np.int64, len(evidence)))
+    odd = columns.outcome != OK
+    keeps_odd = int(odd.sum()) <= TIMELINE_OPS_MAX // 2
+    if keeps_odd:
+        chosen |= odd
+    rest = np.flatnonzero(~chosen)
+    stride = -(-len(rest) // max(1, TIMELINE_OPS_MAX - int(chosen.sum())))
+    chosen[rest[::stride]] = True
+    kept = np.flatnonzero(chosen).tolist()
+    exceptions = ["the evidence"] if evidence else []
+    if keeps_odd:
+        exceptions.append("every operation that was not acknowledged")
+    remark = (
+        f"Shows {len(kept):,} of {count:,} operations: "
+        + "".join(f"{exception}, " for exception in exceptions)
+        + f"and one in {stride:,} of the rest. Rates, quantiles and counts use all operations."
+    )
+    return Sample(tuple(history.ops[position] for position in kept), remark)
+
+
+def clients_of(ops: Sequence[Op]) -> list[int]:
+    """Infer which client made each operation, so that the timeline can give each client one row.
+
+    After a call without an answer, a client goes on as a new process. By convention, with 5
+    clients, client 2 is process 2, then 7, then 12. A process that breaks this convention is
+    assigned to the client that has been free longest, or else to a new client.
+
+    A client is free once its process has made a call that got no answer. To save rows in a history
+    of more than ``ROWS_MAX`` processes, a client is also free once its process has finished.
+    """
+    begins = {op.process: op.invoked for op in reversed(ops)}
+    ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
+    retired = {op.process for op in ops if op.completed == FOREVER}
+    # Subtract 1, so that a process that begins just as another ends does not overlap with it.
+    before_end = np.fromiter(ends.values(), np.int64) - 1
+    clients = peak_concurrency(np.fromiter(begins.values(), np.int64), before_end)
+    client_of: dict[int, int] = {}
+    idle_from: dict[int, int] = {}
+    longest_idle: list[tuple[int, int]] = []
+    for process, begins_at in sorted(begins.items(), key=lambda item: item[1]):
+        client = client_of.get(process - clients, process)
+        if process >= clients and idle_from.get(client, FOREVER) > begins_at:
+            client = process
+            while longest_idle and longest_idle[0][0] <= begins_at and client == process:
+                since, other = heappop(longest_idle)
+                client = other if idle_from[other] == since else client
+        client_of[process] = client
+        if process in retired or len(begins) > ROWS_MAX:
+            idle_from[client] = ends[process]
+            heappush(longest_idle, (ends[process], client))
+        else:
+            idle_from[client] = FOREVER
+    return [client_of[op.process] for op in ops]
+
+
+class TextTable:
+    """A list of distinct texts; columns refer to a text by its index, so each is stored once."""
+
+    def __init__(self, known: Sequence[str] = ()) -> None:
+        self._numbers = {text: number for number, text in enumerate(known)}
+
+    def number(self, text: str) -> int:
+        return self._numbers.setdefault(text, len(self._numbers))
+
+    def listed(self) -> list[str]:
+        return list(self._numbers)
+
+
+def _packed(values: Iterable[int]) -> str:
+    return packed(np.fromiter(values, np.int64))
+
+
+def keys_of(call: Call) -> tuple[str, ...]:
+    """Return the keys that ``call`` touches; for a transaction, the distinct keys of its steps."""
+    if isinstance(call, Txn):
+        return tuple(dict.fromkeys(step.key for step in call.micro)) or (call.key,)
+    return (call.key,)
+
+
+def ops_payload(
+    sample: Sample, evidence: frozenset[int], routes: Mapping[int, str]
+) -> dict[str, Json]:
+    """Return one packed column for each property of the operations.
+
+    Some columns hold indices into lists that the result also contains:
+
+    - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
+    - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
+    - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
+    """
+    ops = sample.ops
+    made_by = clients_of(ops)
+    lanes = {client: lane for lane, client in enumerate(sorted(set(made_by)))}
+    texts, keys, fs = TextTable(), TextTable(), TextTable()
+    keysets: dict[tuple[int, ...], int] = {}
+
+    def keyset(call: Call) -> int:
+        numbers = tuple(keys.number(shortened(key)) for key in keys_of(call))
+        return keysets.setdefault(numbers, len(keysets))
+
+    def trail(op: Op) -> int:
+        said = routes.get(op.index)
+        return UNKNOWN if said is None else texts.number(shortened(said))
+
+    columns: dict[str, Iterable[int]] = {
+        "index": (op.index for op in ops),
+        "process": (int(op.process) for op in ops),
+        "lane": (lanes[client] for client in made_by),
+        "invoked": (op.invoked for op in ops),
+        "took": (UNKNOWN if op.completed == FOREVER else op.completed - op.invoked for op in ops),
+        "outcome": (outcome_number(op.outcome) for op in ops),
+        "f": (fs.number(function_of(op.call)) for op in ops),
+        "keyset": (keyset(op.call) for op in ops),
+        "call": (texts.number(describe_call(op.call)) for op in ops),
+        "answer": (texts.number(describe_answer(op.call, op.outcome)) for op in ops),
+        "trail": (trail(op) for op in ops),
+    }
+    return {
+        "count": len(ops),
+        **{name: _packed(values) for name, values in columns.items()},
+        "clients": list(lanes),
+        "fs": fs.listed(),
+        "keys": keys.listed(),
+        "keysets": [list(numbers) for numbers in keysets],
+        "texts": texts.listed(),
+        "evidence": sorted(evidence),
+    }
+
+
+_COLOURS: Final = {
+    "disk": Effect.FORGETS | Effect.HINDERS_DISK,
+    "kill": Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS,
+    "pause": Effect.PAUSES_PROCESS | Effect.SHIFTS_CLOCK,
+    "cut": Effect.CUTS_LINKS,
+}
+
+
+def _colour_of(kind: str, *, cuts: bool) -> str:
+    """Return the name of the colour that a kind of fault is drawn in."""
+    effects = effects_of(kind)
+    otherwise = "cut" if cuts else "other"
+    return next((name for name, told in _COLOURS.items() if effects & told), otherwise)
+
+
+def _cuts_of(fault: FaultWindow) -> Sequence[Link]:
+    """Return the links that a fault cuts; links that it only makes slow or lossy do not count."""
+    return () if effects_of(fault.kind) & Effect.DISTURBS_LINKS else cuts_in(fault.detail)
+
+
+def faults_payload(faults: Sequence[FaultWindow], end: int) -> list[dict[str, Json]]:
+    """Return the faults as JSON objects with descriptions; end times are capped at ``end``."""
+    return [
+        {
+            "number": number,
+            "kind": shortened(fault.kind),
+            "nodes": [shortened(node) for node in fault.nodes],
+            "detail": shortened(fault.detail),
+            "meaning": describe_silence(cuts) if cuts else meaning_of(fault.kind),
+            "began": int(fault.began),
+            "ended": min(int(fault.ended), end),
+            "cuts": [[link.source, link.target] for link in cuts],
+            "colour": _colour_of(fault.kind, cuts=bool(cuts)),
+        }
+        for number, fault in numbered(faults)
+        for cuts in [_cuts_of(fault)]
+    ]
+
+
+def cluster_payload(
+    cluster: ClusterLife, faults: Sequence[FaultWindow], names: TextTable, end: int
+) -> dict[str, Json]:
+    """Return each node's timeline as JSON, with all times clamped to between 0 and ``end``.
+
+    Roles, terms, commit indices, last log positions and sync sources are step functions, each
+    stored as two packed columns: the times of the changes (``at``), and the new ``value``. A sync
+    source is an index into ``names``, and a role is an index into the result's ``roles``.
+    """
+    roles = TextTable(ROLES)
+
+    def track(points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
+        return {
+            "at": _packed(min(max(point.at, 0), end) for point in points),
+            "value": _packed(number(point.value) for point in points),
+        }
+
+    nodes: list[Json] = []
+    for node in cluster.terms:
+        names.number(shortened(node))  # The nodes come first, so that their colours differ.
+    for node in cluster.terms:
+        logs = cluster.logs.get(node, ())
+        down = list(_down(node, cluster, faults, end))
+        nodes.append(
+            {
+                "name": shortened(node),
+                "boots": [
+                    [min(max(boot.at, 0), end), boot.incarnation, boot.term]
+                    for boot in cluster.boots
+                    if boot.node == node
+                ],
+                "down": [[began, until, reason] for began, until, reason in down],
+                "roles": track(_with_ends(cluster.roles.get(node, ()), down), roles.number),
+                "terms": track(cluster.terms[node], int),
+                "commits": track(cluster.commit_points.get(node, ()), int),
+                "logIndex": track(logs, lambda last: last[0]),
+                "logTerm": track(logs, lambda last: last[1]),
+                "sources": track(
+                    cluster.sources.get(node, ()), lambda source: names.number(shortened(source))
+                ),
+            }
+        )
+    return {"roles": [shortened(role) for role in roles.listed()], "nodes": nodes}
+
+
+def _down(
+    node: str, cluster: ClusterLife, faults: Sequence[FaultWindow], end: int
+) -> Iterator[tuple[int, int, str]]:
+    """Yield (start, end, reason) for each outage of a node; the reason is from its trace, or "".
+
+    A killed node cannot record when it died. So look for faults that hit it between its last event
+    and its restart. The outage begins with the last such fault, or else with the last event.
+    """
+    boots = [boot.at for boot in cluster.boots if boot.node == node]
+    for last in (each for each in cluster.ends if each.node == node):
+        again = next((at for at in boots if at > last.at), end)
+        blows = (
+            fault.began
+            for fault in faults
+            if node in fault.nodes and last.at < fault.began <= again
+        )
+        began = last.at if last.reason else max(blows, default=last.at)
+        if began < end and again > 0:
+            yield max(began, 0), min(again, end), shortened(last.reason)
+    # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
+    if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
+        alive = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
+        for fault in faults:
+            kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
+            if kills and alive < fault.began < end:
+                yield fault.began, end, ""
+                break
+
+
+def _with_ends(
+    roles: Sequence[Point[str]], down: Sequence[tuple[int, int, str]]
+) -> Sequence[Point[str]]:
+    """Add a node's outages to its roles: "down" when each begins, and "follower" when it ends."""
+    changes = [
+        point for began, until, _ in down for point in (Point(began, DOWN), Point(until, FOLLOWER))
+    ]
+    changes += [
+        point for point in roles if not any(began <= point.at < until for began, until, _ in down)
+    ]
+    return sorted(changes, key=lambda point: point.at)
+
+
+def messages_payload(messages: Messages, names: TextTable) -> dict[str, Json]:
+    """Return one packed column for each property of the messages.
+
+    The columns ``source`` and ``target`` hold indices into ``names``. The columns ``kind`` and
+    ``text`` hold indices into the lists ``kinds`` and ``texts``, which the result also contains.
+    """
+    texts, kinds = TextTable(), TextTable(KINDS)
+    arrows = messages.arrows
+    columns: dict[str, Iterable[int]] = {
+        "departed": (arrow.departed for arrow in arrows),
+        "took": (
+            UNKNOWN if arrow.arrived is None else arrow.arrived - arrow.departed for arrow in arrows
+        ),
+        "source": (names.number(shortened(arrow.source)) for arrow in arrows),
+        "target": (names.number(shortened(arrow.target)) for arrow in arrows),
+        "kind": (kinds.number(arrow.kind) for arrow in arrows),
+        "text": (texts.number(shortened(arrow.text)) for arrow in arrows),
+    }
+    return {
+        **{name: _packed(values) for name, values in columns.items()},
+        "kinds": kinds.listed(),
+        "texts": texts.listed(),
+    }
+
+
+def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end: int) -> list[Json]:
+    """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
+    listed: list[Json] = []
+    for anomaly in anomalies:
+        span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
+        listed.append(
+            {
+                "kind": shortened(headline_of(anomaly).label.removeprefix("breaks: ")),
+                "at": min(span.at, end),
+                "from": min(span.began, end),
+                "to": min(span.ended, end),
+                "evidence": list(anomaly.evidence),
+                "culprit": anomaly.culprit,
+                "order": list(anomaly.order),
+                "nodes": [shortened(node) for node in anomaly.nodes],
+                "names": {str(op): name for op, name in names_in_cycle(anomaly).items()},
+                "states": [
+                    shortened(line) for line in anomaly.details if line.startswith("possible state")
+                ],
+            }
+        )
+    return listed
+
+
+def series_payload(columns: Columns, began: int, ended: int) -> dict[str, Json]:
+    def plain(name: str, series: Series) -> Json:
+        return {"name": name, "rates": series.rates, "quantiles": series.quantiles_ns}
+
+    whole = series_of(columns, began, ended)
+    return {
+        "width": whole.width_ns,
+        "all": plain("all", whole),
+        "functions": [
+            plain(f, series) for f, series in series_by_function(columns, began, ended).items()
+        ],
+    }
+
+
+def payload_of(
+    data: ReportData,
+    anomalies: Sequence[Anomaly],
+    columns: Columns,
+    sample: Sample,
+    unavailable: Sequence[TimeSpan],
+) -> dict[str, Json]:
+    """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
+
+    ``anomalies`` are those that the page shows, in the page's order; ``sample`` has the operations
+    that are drawn.
+    """
+    began, end = run_span(data)
+    evidence = evidence_of(data.verdict)
+    names = TextTable()
+    cluster = cluster_payload(data.cluster, data.history.faults, names, end)
+    names.number(CLIENTS)
+    messages = messages_payload(data.messages, names)
+    return {
+        "timed": data.is_timed,
+        "begin": began,
+        "end": end,
+        "ops": ops_payload(sample, evidence, data.routes),
+        "faults": faults_payload(data.history.faults, end),
+        "series": series_payload(columns, began, end),
+        "unavailable": [[window.began, window.ended] for window in unavailable],
+        "anomalies": anomalies_payload(anomalies, data.history, end),
+        "cluster": {**cluster, "names": names.listed()},
+        "messages": messages,
+    }

@@ -1,0 +1,40 @@
+"""Render pages from the templates of a package.
+
+All texts are escaped and made printable, so that a page can be written as UTF-8.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+from importlib.resources import files
+from typing import Any
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+
+from hearsay.histories.quantities import counted, describe_duration
+from hearsay.report.wording import shortened, visible
+
+
+def environment(package: str, **filters: Callable[..., Any]) -> Environment:
+    """Return a Jinja environment for the templates in ``package``, with extra ``filters``."""
+    made = Environment(
+        loader=PackageLoader(package),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        finalize=_finalize,
+    )
+    made.filters.update(counted=counted, duration=describe_duration, short=shortened, **filters)
+    return made
+
+
+@cache
+def static(package: str, name: str) -> str:
+    """Return the text of a file in the folder ``static`` of ``package``."""
+    return (files(package) / "static" / name).read_text(encoding="utf-8")
+
+
+def _finalize(value: object) -> object:
+    return visible(value) if type(value) is str else value

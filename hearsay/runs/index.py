@@ -1,0 +1,445 @@
+"""A SQLite index of the run store, for searching hundreds of thousands of runs.
+
+The run directories are the source of truth; the table is a cache that ``refresh`` updates.  So code
+that makes, judges or deletes runs can ignore the table, and it can be deleted at any time. A
+*folder* holds the runs of one workload.  It is scanned again only if its modification time has
+changed.  Writing a verdict inside a run does not change that time, so ``RunStore.judged`` touches
+the folder.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.files import read_json
+from hearsay.runs.store import CAMPAIGNS, RunDirectory
+from hearsay.wall_clock import utc_now
+
+FILE_NAME: Final = ".hearsay-index.sqlite"
+LAYOUT: Final = 5
+"""The schema version of the SQLite table of runs. A table of another version is rebuilt."""
+
+NOT_JUDGED: Final = "not judged"
+UNREADABLE: Final = "unreadable"
+WORDS: Final = ("valid", "invalid", "inconclusive", NOT_JUDGED, UNREADABLE)
+"""The possible values of ``RunSummary.verdict``."""
+
+_RACY_NS: Final = 2_000_000_000
+"""A folder's mtime is not trusted if it is this recent: a second change may get the same mtime."""
+
+_BLOCK: Final = 512
+"""The unit of ``st_blocks``, in bytes."""
+
+_BUSY_SECONDS: Final = 30.0
+_MANY: Final = 500
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunSummary:
+    """One run, as a row of the run store's index.
+
+    Attributes:
+        name: The run's place below the store: "register/20261128T101010Z-7".
+        verdict: One of ``WORDS``.
+        sentence: The verdict as a sentence, or why the run cannot be read.
+        found: "checker: kind" for each kind of anomaly.
+        system: The system that was tested; empty for our own cluster.
+        bug: The bug of the zoo that its nodes had; empty for correct nodes.
+        campaign: The campaign that it belongs to, or empty.
+        size: The disk space that its files took when the row was made, in bytes.
+    """
+
+    name: str
+    workload: str
+    started: str
+    seed: int
+    nodes: int
+    faults: tuple[str, ...]
+    system: str
+    bug: str
+    simulated: bool
+    verdict: str
+    sentence: str
+    found: tuple[str, ...]
+    campaign: str
+    size: int
+
+    @property
+    def title(self) -> str:
+        """Return the name of the run's own directory, without the folders above it."""
+        return self.name.rpartition("/")[2]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunFilter:
+    """Conditions on runs.  A run must meet all criteria that are not ``None``.
+
+    Attributes:
+        fault: A kind of fault that the run's options name, or "none".
+        bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
+        since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
+            inclusive.
+        text: Must occur in the run's name, one-line verdict, anomalies, system, bug or campaign;
+            case is ignored.
+    """
+
+    verdict: str | None = None
+    workload: str | None = None
+    fault: str | None = None
+    bug: str | None = None
+    since: str | None = None
+    until: str | None = None
+    campaign: str | None = None
+    text: str | None = None
+
+
+EVERYTHING: Final = RunFilter()
+
+
+class _Kind(Struct, frozen=True):
+    kind: str
+
+
+class _Checked(Struct, frozen=True):
+    checker: str
+    anomalies: tuple[_Kind, ...] = ()
+
+
+class _Judgement(Struct, frozen=True):
+    """The parts of ``verdict.json`` that the index stores."""
+
+    verdict: str
+    sentence: str
+    checkers: tuple[_Checked, ...] = ()
+
+
+_COLUMNS: Final = tuple(RunSummary.__dataclass_fields__)
+_TABLES: Final = f"""
+create table folder (name text primary key, changed integer not null);
+create table run ({", ".join(f"{name} not null" for name in _COLUMNS)},
+    judged integer not null, primary key (name));
+create index run_started on run (started, name);
+create index run_verdict on run (verdict, started);
+create index run_valid_last on run (verdict = 'valid', started desc, name desc);
+create index run_workload on run (workload, started);
+create index run_bug on run (bug, started) where bug != '';
+create index run_campaign on run (campaign, started) where campaign != '';
+"""
+
+
+class RunIndex:
+    """The index of one run store.  Searches see the runs as they were at the last ``refresh``."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._database = _opened(root)
+
+    def close(self) -> None:
+        self._database.close()
+
+    # --- questions ---------------------------------------------------------------------
+
+    def search(
+        self,
+        which: RunFilter = EVERYTHING,
+        *,
+        limit: int = -1,
+        offset: int = 0,
+        valid_last: bool = False,
+    ) -> list[RunSummary]:
+        """Return at most ``limit`` runs, the newest first; a negative ``limit`` means all.
+
+        If ``valid_last`` is set, valid runs come after all others.
+        """
+        condition, values = _condition(which)
+        first = "verdict = 'valid', " if valid_last else ""
+        rows = self._database.execute(
+            f"select {', '.join(_COLUMNS)} from run where {condition}"  # noqa: S608  No user input.
+            f" order by {first}started desc, name desc limit ? offset ?",
+            (*values, limit, offset),
+        )
+        return [_summary(row) for row in rows]
+
+    def count(self, which: RunFilter = EVERYTHING) -> int:
+        condition, values = _condition(which)
+        query = f"select count(*) from run where {condition}"  # noqa: S608  No user input.
+        return int(self._database.execute(query, values).fetchone()[0])
+
+    def size(self) -> int:
+        """Return how many bytes all runs take on the disk."""
+        return int(self._database.execute("select sum(size) from run").fetchone()[0] or 0)
+
+    def values(self, column: str) -> tuple[str, ...]:
+        """Return the distinct non-empty values of ``column``: workload, bug or campaign, sorted."""
+        assert column in {"workload", "bug", "campaign"}, column
+        query = f"select distinct {column} from run where {column} != '' order by 1"  # noqa: S608
+        return tuple(str(row[0]) for row in self._database.execute(query))
+
+    # --- keeping up --------------------------------------------------------------------
+
+    def rebuild(self) -> int:
+        """Read all directories again, and return the number of runs."""
+        with self._database:
+            self._database.execute("delete from run")
+            self._database.execute("delete from folder")
+        return self.refresh()
+
+    def refresh(self) -> int:
+        """Bring the table up to date with the directories, and return how many rows changed.
+
+        Raises:
+            EnvironmentFailure: Another process keeps the table locked, or the disk is full.
+        """
+        now_ns = int(utc_now().timestamp() * 1e9)
+        try:
+            # Locked from the start, so that two processes do not read the same directories.
+            self._database.execute("begin immediate")
+            with self._database:
+                return self._follow_folders(now_ns)
+        except sqlite3.Error as error:
+            raise EnvironmentFailure(f"{self._root / FILE_NAME}: {error}") from error
+
+    def _follow_folders(self, now_ns: int) -> int:
+        known = dict(self._database.execute("select name, changed from folder"))
+        there = _folders(self._root)
+        changed = 0
+        for name in known.keys() - there.keys():
+            self._database.execute("delete from folder where name = ?", (name,))
+            changed += self._forget(self._rows_of(name))
+        for name, time in there.items():
+            if known.get(name) != time:
+                more, complete = self._follow(name)
+                changed += more
+                if complete and time < now_ns - _RACY_NS:
+                    row = (name, time)
+                    self._database.execute("insert or replace into folder values (?, ?)", row)
+        return changed + self._follow_unjudged()
+
+    def _follow(self, folder: str) -> tuple[int, bool]:
+        """Update the index to match the runs in ``folder``.
+
+        Return the number of runs added, updated or removed, and a flag. The flag is false if a
+        subdirectory or file in ``folder`` could not be indexed because it has no ``run.json`` yet.
+        """
+        known, complete, changed = self._rows_of(folder), True, 0
+        fresh: list[str] = []
+        for entry in os.scandir(self._root / folder):
+            name = f"{folder}/{entry.name}"
+            judged = known.pop(name, None)
+            if judged is None and not Path(entry.path, "run.json").is_file():
+                complete = False
+            elif judged != _judged_at(entry.path):
+                fresh.append(name)
+        changed += self._forget(known)
+        return changed + self._read(fresh), complete
+
+    def _follow_unjudged(self) -> int:
+        """Update the rows of runs that have got a verdict since they were indexed; count them.
+
+        Normally ``RunStore.judged`` touches the run's folder, and the new mtime triggers a rescan.
+        This method covers a process that wrote a verdict but died before it touched the folder.
+        """
+        rows = self._database.execute("select name from run where judged = 0")
+        names = [str(row[0]) for row in rows]
+        return self._read([name for name in names if _judged_at(f"{self._root}/{name}")])
+
+    def _rows_of(self, folder: str) -> dict[str, int]:
+        query = "select name, judged from run where name > ? and name < ?"
+        # "0" follows "/" in ASCII, so this range is all names that begin with ``folder/``.
+        return dict(self._database.execute(query, (f"{folder}/", f"{folder}0")))
+
+    def _read(self, names: list[str]) -> int:
+        marks = ", ".join("?" for _ in range(len(_COLUMNS) + 1))
+        for start in range(0, len(names), _MANY):
+            rows = [_row(self._root, name) for name in names[start : start + _MANY]]
+            statement = f"insert or replace into run values ({marks})"  # noqa: S608  No user input.
+            self._database.executemany(statement, rows)
+        return len(names)
+
+    def _forget(self, names: Iterable[str]) -> int:
+        gone = [(name,) for name in names]
+        self._database.executemany("delete from run where name = ?", gone)
+        return len(gone)
+
+
+def search_runs(root: Path, which: RunFilter = EVERYTHING, *, limit: int = -1) -> list[RunSummary]:
+    """Update the index of the store at ``root``, and return the matching runs, newest first."""
+    with closing(RunIndex(root)) as index:
+        index.refresh()
+        return index.search(which, limit=limit)
+
+
+def _opened(root: Path) -> sqlite3.Connection:
+    """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
+    path = root / FILE_NAME
+    may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
+    for attempt in (1, 2) if may_write and not path.is_symlink() else ():
+        try:
+            return _laid_out(sqlite3.connect(path, timeout=_BUSY_SECONDS, check_same_thread=False))
+        except sqlite3.OperationalError:
+            break
+        except sqlite3.DatabaseError:
+            if attempt == 1:
+                path.unlink(missing_ok=True)
+    return _laid_out(sqlite3.connect(":memory:", check_same_thread=False))
+
+
+def _laid_out(database: sqlite3.Connection) -> sqlite3.Connection:
+    try:
+        with database:
+            if database.execute("pragma user_version").fetchone()[0] != LAYOUT:
+                database.execute("begin immediate")
+                if database.execute("pragma user_version").fetchone()[0] != LAYOUT:
+                    for table in ("folder", "run"):
+                        database.execute(f"drop table if exists {table}")
+                    for statement in filter(str.strip, _TABLES.split(";")):
+                        database.execute(statement)
+                    database.execute(f"pragma user_version = {LAYOUT}")
+    except sqlite3.Error:
+        database.close()
+        raise
+    return database
+
+
+def _folders(root: Path) -> dict[str, int]:
+    """Return the folders that may hold runs, by name, with their modification times."""
+    try:
+        entries = list(os.scandir(root))
+    except OSError:
+        return {}
+    return {
+        entry.name: entry.stat().st_mtime_ns
+        for entry in sorted(entries, key=lambda entry: entry.name)
+        if entry.is_dir(follow_symlinks=False)
+        and entry.name != CAMPAIGNS
+        and not entry.name.startswith(".")
+    }
+
+
+def _judged_at(run: str) -> int:
+    """Return the mtime of the run's ``verdict.json`` in nanoseconds, or 0 if there is no such file.
+
+    This is called for many runs, so it uses ``os.stat``, which is faster than ``Path.stat``.
+    """
+    try:
+        return os.stat(f"{run}/verdict.json").st_mtime_ns  # noqa: PTH116
+    except OSError:
+        return 0
+
+
+def _row(root: Path, name: str) -> tuple[object, ...]:
+    run = RunDirectory(root / name)
+    judged = _judged_at(str(run.path))
+    summary = _read_summary(run, name)
+    return (*(_stored(getattr(summary, column)) for column in _COLUMNS), judged)
+
+
+def _read_summary(run: RunDirectory, name: str) -> RunSummary:
+    folder = name.partition("/")[0]
+    size = sum(file.st_blocks * _BLOCK for file in run.files())
+    try:
+        record = run.read_record()
+        judgement = _read_judgement(run)
+    except BadInput as error:
+        return RunSummary(
+            name=name,
+            workload=folder,
+            started="",
+            seed=0,
+            nodes=0,
+            faults=(),
+            system="",
+            bug="",
+            simulated=False,
+            verdict=UNREADABLE,
+            sentence=str(error),
+            found=(),
+            campaign="",
+            size=size,
+        )
+    config = record.config
+    return RunSummary(
+        name=name,
+        workload=config.workload,
+        started=record.started,
+        seed=config.seed,
+        nodes=config.nodes,
+        faults=config.faults,
+        system=config.system or "",
+        bug=config.bug or "",
+        simulated=record.world is not None,
+        verdict=judgement.verdict,
+        sentence=judgement.sentence,
+        found=_found(judgement.checkers),
+        campaign=record.campaign,
+        size=size,
+    )
+
+
+def _read_judgement(run: RunDirectory) -> _Judgement:
+    if not run.verdict.exists():
+        return _Judgement(verdict=NOT_JUDGED, sentence="")
+    return read_json(run.verdict, _Judgement)
+
+
+def _found(checkers: tuple[_Checked, ...]) -> tuple[str, ...]:
+    named = (f"{one.checker}: {anomaly.kind}" for one in checkers for anomaly in one.anomalies)
+    return tuple(dict.fromkeys(named))
+
+
+def _stored(value: object) -> object:
+    """Convert a field to its SQLite value: a tuple becomes text, other values stay as they are.
+
+    Each element gets a newline on both sides, so that SQL's ``instr`` can match whole elements.
+    """
+    return "\n".join(("", *map(str, value), "")) if isinstance(value, tuple) else value
+
+
+def _summary(row: Iterable[object]) -> RunSummary:
+    values = dict(zip(_COLUMNS, row, strict=True))
+    for column in ("faults", "found"):
+        values[column] = tuple(filter(None, str(values[column]).split("\n")))
+    values["simulated"] = bool(values["simulated"])
+    return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
+
+
+def _condition(which: RunFilter) -> tuple[str, tuple[str, ...]]:
+    parts = list(_conditions(which))
+    return " and ".join(part for part, _ in parts) or "1", tuple(v for _, vs in parts for v in vs)
+
+
+def _conditions(which: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
+    for column in ("verdict", "workload", "campaign"):
+        if (value := getattr(which, column)) is not None:
+            yield f"{column} = ?", (value,)
+    if which.bug == "none":
+        yield "bug = ''", ()
+    elif which.bug == "any":
+        yield "bug != ''", ()
+    elif which.bug is not None:
+        yield "bug = ?", (which.bug,)
+    if which.fault == "none":
+        yield "faults = ?", (str(_stored(())),)
+    elif which.fault is not None:
+        yield "instr(faults, ?)", (str(_stored((which.fault,))),)
+    if which.since is not None:
+        yield "started >= ?", (which.since,)
+    if which.until is not None:
+        # "~" sorts after everything that can follow in an ISO time, so ``until`` is inclusive.
+        yield "started < ?", (which.until + "~",)
+    if which.text is not None:
+        text = which.text.lower()
+        columns = ("name", "sentence", "found", "system", "bug", "campaign")
+        yield (
+            "(" + " or ".join(f"instr(lower({column}), ?)" for column in columns) + ")",
+            (text,) * len(columns),
+        )

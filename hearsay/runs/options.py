@@ -1,0 +1,258 @@
+"""All options of a run, each declared once as a field of ``RunOptions``.
+
+The table ``OPTIONS`` is derived from those fields. It serves the command line, campaign files, the
+pytest marker, ``run.json``, the HTML pages, and the command that repeats a run.
+"""
+
+from __future__ import annotations
+
+import random
+import shlex
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
+
+from msgspec import NODEFAULT, Struct, structs
+
+from hearsay.seeds import derive
+
+ALL: Final = "all"
+"""The value of ``--faults`` that stands for every kind that the system supports."""
+
+GivenOptions: TypeAlias = Mapping[str, Any]
+"""The options that the user has set explicitly, keyed by field name of ``RunOptions``.
+
+For a missing option, a live run uses the default, and a simulated run draws a value from its seed.
+"""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunOption:
+    """The name and description of an option, as users see them.
+
+    Attributes:
+        help: One sentence for ``--help``.
+        name: Its name on the command line, if that is not the name of the field.  ``--at-once`` is
+            ``at_once`` in Python and TOML.
+        plural: Another spelling for a list of values: ``workloads = ["register", "set"]``.
+        unit: Printed after the value in HTML pages.
+        metavar: Stands for the value in ``--help``.
+        only_live: True if simulated runs lack the option.
+        field, type, default: The name, type and default of its field in ``RunOptions``.
+    """
+
+    help: str
+    name: str = ""
+    plural: str = ""
+    unit: str = ""
+    metavar: str | None = None
+    only_live: bool = False
+    field: str = ""
+    type: Any = None
+    default: Any = None
+
+    @property
+    def identifier(self) -> str:
+        """Return the option's name as written in Python and TOML, with underscores."""
+        return self.name.replace("-", "_")
+
+    @property
+    def spellings(self) -> tuple[str, ...]:
+        """Return every name accepted in Python and TOML: ``identifier``, and ``plural`` if any."""
+        return (self.identifier, self.plural) if self.plural else (self.identifier,)
+
+    @property
+    def typed_as(self) -> Any:
+        """Return the type in which users give the option, such as ``str`` for a list of faults."""
+        return {"faults": str, "options": list[str], "settings": list[str]}.get(
+            self.field, self.type
+        )
+
+    def typed(self, value: Any) -> str:
+        """Return ``value`` as people would type it."""
+        match value:
+            case dict():
+                return ", ".join(f"{name}={setting}" for name, setting in value.items())
+            case tuple():
+                return ",".join(value) or "none"
+            case float():
+                return f"{value:g}"
+            case _:
+                return str(value)
+
+
+class RunOptions(Struct, frozen=True, kw_only=True):
+    """The options of a run.  For a live run they fix the calls and faults, but not the timing."""
+
+    workload: Annotated[
+        str,
+        RunOption(
+            help="Workload that clients run ('hearsay workloads' lists them).", plural="workloads"
+        ),
+    ] = "register"
+    system: Annotated[
+        str | None,
+        RunOption(
+            help="Test your own system: FILE.py, FILE.py:NAME or MODULE:NAME; or one that comes "
+            "with Hearsay ('hearsay systems' lists them).",
+            only_live=True,
+        ),
+    ] = None
+    settings: Annotated[
+        dict[str, str],
+        RunOption(
+            help="Set an option of your own system. Can be given several times.",
+            name="set",
+            metavar="NAME=VALUE",
+            only_live=True,
+        ),
+    ] = {}
+    condition: Annotated[
+        str | None,
+        RunOption(
+            help="Condition that single objects must satisfy: linearizable, sequential, regular, "
+            "safe or monotonic-reads.  [default: what your system promises, or linearizable]",
+            only_live=True,
+        ),
+    ] = None
+    consistency_model: Annotated[
+        str | None,
+        RunOption(
+            help="Consistency model that transactions must satisfy, such as snapshot-isolation.  "
+            "[default: what your system promises, or strict-serializable]",
+            only_live=True,
+        ),
+    ] = None
+    nodes: Annotated[int, RunOption(help="Number of nodes, 1 to 9.")] = 3
+    faults: Annotated[
+        tuple[str, ...],
+        RunOption(
+            help="Kinds of faults, separated by commas ('hearsay faults' lists them), or all, "
+            "or none.",
+            metavar="KIND,...",
+        ),
+    ] = ("partition", "kill", "pause")
+    at_once: Annotated[
+        int | None,
+        RunOption(
+            help="Largest number of faults at the same time. [default: 1, or 3 with --faults all]"
+        ),
+    ] = None
+    schedule: Annotated[
+        str | None,
+        RunOption(
+            help="Inject the faults in this file: TOML (docs/faults.md), or a run's schedule.json.",
+            metavar="FILE",
+        ),
+    ] = None
+    time_s: Annotated[
+        float,
+        RunOption(
+            help="Seconds for which clients work and faults are injected.", name="time", unit=" s"
+        ),
+    ] = 30.0
+    concurrency: Annotated[int, RunOption(help="Number of concurrent clients.")] = 10
+    rate_hz: Annotated[
+        float,
+        RunOption(
+            help="Operations per second, of all clients together.",
+            name="rate",
+            unit=" operations a second",
+        ),
+    ] = 100.0
+    operation_timeout_ms: Annotated[
+        int,
+        RunOption(
+            help="Milliseconds that a client waits for an answer.", name="timeout", unit=" ms"
+        ),
+    ] = 1000
+    reads: Annotated[
+        str,
+        RunOption(help="Kind of reads: linearizable, lease, or local (which may be stale)."),
+    ] = "linearizable"
+    options: Annotated[
+        dict[str, int | str],
+        RunOption(
+            help="Set an option of the workload or of its clients ('hearsay workloads NAME' lists "
+            "them). Can be given several times.",
+            name="option",
+            plural="options",
+            metavar="NAME=VALUE",
+        ),
+    ] = {}
+    bug: Annotated[
+        str | None,
+        RunOption(help="Run nodes with this deliberate bug; 'list' shows all.", plural="bugs"),
+    ] = None
+    tls: Annotated[bool, RunOption(help="Use mutual TLS on every link.", only_live=True)] = False
+    seed: Annotated[int, RunOption(help="Seed of every random choice; default: a new one.")]
+    reseeded: dict[str, int] = {}
+    """Seeds that override ``seed`` for single random streams ("workload", "world/network" ...).
+
+    This lets a search redraw one stream and keep the others.
+    """
+    branches: dict[int, int] = {}
+    """Maps a time (ns) in a simulated run to a new seed for all random choices from then on.
+
+    Before the earliest of these times, the run is identical to one without branches.
+    """
+
+    def stream(self, *path: str) -> random.Random:
+        """Return the independent random generator named by ``path``, such as ("workload",)."""
+        return derive(self.reseeded.get("/".join(path), self.seed), *path)
+
+    def command(self) -> str:
+        """Return the ``hearsay run`` command for these options, omitting default values."""
+        chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
+        given = {option.field: value for option, value in chosen if value != option.default}
+        if self.system is not None:  # A system may have other defaults than Hearsay.
+            given |= {"workload": self.workload, "nodes": self.nodes}
+        return shlex.join(("hearsay", "run", *as_arguments(given)))
+
+
+def _declared() -> Iterator[RunOption]:
+    hints = get_type_hints(RunOptions, include_extras=True)
+    for field in structs.fields(RunOptions):
+        for option in getattr(hints[field.name], "__metadata__", ()):
+            yield replace(
+                option,
+                field=field.name,
+                name=option.name or field.name.replace("_", "-"),
+                type=get_args(hints[field.name])[0],
+                default=None if field.default is NODEFAULT else field.default,
+            )
+
+
+OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _declared()}
+"""All options by name, in the order in which ``--help`` lists them."""
+
+
+def spelled(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
+    """Yield the options that are set, each with its value as people would type it."""
+    for option in OPTIONS.values():
+        match given.get(option.field):
+            case None | False:
+                pass
+            case dict() as settings:
+                for name, setting in settings.items():
+                    yield option, f"{name}={setting}"
+            case value:
+                yield option, option.typed(value)
+
+
+def as_arguments(given: GivenOptions) -> Iterator[str]:
+    """Yield the command-line arguments that set these options."""
+    for option, value in spelled(given):
+        yield f"--{option.name}"
+        if option.type is not bool:
+            yield value
+
+
+def shown(chosen: RunOptions) -> dict[str, str]:
+    """Return the options for display on HTML pages, as a map from name to value with unit."""
+    values = ((option, getattr(chosen, option.field)) for option in OPTIONS.values())
+    return {
+        option.name: option.typed(value) + option.unit
+        for option, value in values
+        if value not in (None, False, {})
+    }

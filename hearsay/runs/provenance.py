@@ -1,0 +1,57 @@
+"""Create a run's record (``run.json``), including the versions of Hearsay and its libraries."""
+
+from __future__ import annotations
+
+import subprocess
+from importlib import metadata
+from pathlib import Path
+from typing import Final
+
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import RunRecord, Script
+from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.wall_clock import utc_now
+
+_PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
+_ROOT: Final = Path(__file__).parents[2]
+"""The checkout of Hearsay, or the directory in which it is installed."""
+
+
+def record_of(
+    config: RunOptions,
+    command: str,
+    arguments: tuple[str, ...],
+    clock_origin_ns: int,
+    *,
+    world: WorldOptions | None = None,
+    script: Script | None = None,
+    campaign: str = "",
+) -> RunRecord:
+    """Return the record of a run that begins now; ``command`` is the command that repeats it."""
+    return RunRecord(
+        config=config,
+        command=command,
+        arguments=arguments,
+        started=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
+        versions={name: metadata.version(name) for name in _PACKAGES},
+        commit=commit(),
+        clock_origin_ns=clock_origin_ns,
+        world=world,
+        script=script,
+        campaign=campaign,
+    )
+
+
+def commit() -> str | None:
+    """Return the commit of the running code, followed by "+" if files have changed since.
+
+    Return ``None`` if Hearsay is installed as a package, and so has no git repository of its own.
+    """
+    if not (_ROOT / ".git").exists():
+        return None
+    command = ["git", "-C", str(_ROOT), "describe", "--always", "--abbrev=12", "--dirty=+"]
+    try:
+        said = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603  A fixed command.
+    except OSError:
+        return None
+    return said.stdout.strip() or None

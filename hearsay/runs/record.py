@@ -1,0 +1,66 @@
+"""The contents of ``run.json``: everything that determines a run, and the software versions."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.core.client_session import Retries
+from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.workloads.generators.scripted import ScriptedCall
+
+SCHEMA_VERSION: Final = 2
+
+
+def as_of(schema_version: int, config: RunOptions) -> RunOptions:
+    """Translate options that were stored under an older ``schema_version`` to today's meaning.
+
+    Before version 2 there was no option for retries: clients always did what is now called
+    "exactly-once".
+    """
+    if schema_version >= 2:
+        return config
+    return replace(config, options={"retries": Retries.EXACTLY_ONCE.value, **config.options})
+
+
+class Script(Struct, frozen=True, kw_only=True):
+    """A fixed list of calls that replaces the workload's generator; shrunk runs have one.
+
+    Attributes:
+        calls: The calls that clients make before the cluster is healed, in order of time.
+        final_reads: True if every worker makes the workload's final reads, too.
+        settle_max_ns: The time that the healed cluster may take to come to rest.
+    """
+
+    calls: tuple[ScriptedCall, ...]
+    final_reads: bool
+    settle_max_ns: int
+
+
+class RunRecord(Struct, frozen=True, kw_only=True):
+    """The contents of ``run.json``, which is written before the first operation.
+
+    Attributes:
+        command: The command that repeats the run.
+        arguments: The command-line arguments with which the run was originally started.
+        clock_origin_ns: The reading of the machine's monotonic clock at time 0 of the journal;
+            times in traces use that clock.
+        world: The simulated world; ``None`` for a live run.
+        script: The calls that replaced those of the workload, if any.
+        campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.
+    """
+
+    schema_version: int = SCHEMA_VERSION
+    config: RunOptions
+    command: str
+    arguments: tuple[str, ...]
+    started: str
+    versions: dict[str, str]
+    commit: str | None
+    clock_origin_ns: int
+    world: WorldOptions | None = None
+    script: Script | None = None
+    campaign: str = ""

@@ -1,0 +1,191 @@
+"""Turn what people type into the options of a run, and look up its workload and clients."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+import msgspec
+from msgspec import UNSET
+
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Opened
+from hearsay.limits import OPERATIONS_MAX, check_number, not_a_bug, not_one_of
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.options import OPTIONS, RunOption, RunOptions
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.workloads.base import Workload
+from hearsay.workloads.catalogue import WORKLOADS, clients, settings, workload
+from hearsay.workloads.client_options import ClientOptions
+from hearsay.workloads.errors import BadOption, UnknownWorkload
+from hearsay.workloads.options import Setting
+from hearsay.workloads.peers import meant_by
+
+READS: Final = tuple(consistency.value for consistency in Consistency)
+
+
+def read_options(typed: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
+
+    Args:
+        typed: The values that the user gave, by the option's name in Python; ``None`` means that an
+            option is not set.  An option that is text on the command line may be given as text or
+            as a value: ``"kill,pause"`` or ``("kill", "pause")``.  Other tools' names for
+            workloads, such as Maelstrom's, are accepted as aliases.
+
+    Raises:
+        BadInput: An option is unknown or has a wrong value; the message names it.
+    """
+    known = {name: one for one in OPTIONS.values() for name in one.spellings}
+    given: dict[str, Any] = {}
+    for name, value in typed.items():
+        if name not in known:
+            there = sorted(one.identifier for one in OPTIONS.values())
+            raise BadInput(f"option {not_one_of(name, there)}")
+        is_default = value is None or (value == "none" and known[name].default is None)
+        if not is_default:
+            given[known[name].field] = value
+    peer = meant_by(given["workload"], theirs=False) if "workload" in given else None
+    if peer is not None:
+        given["workload"] = peer.workload
+    for option in OPTIONS.values():
+        if option.field in given:
+            value = given[option.field]
+            given[option.field] = _value(option, value, given.get("workload"))
+    if peer is not None and peer.settings:
+        given["options"] = {**peer.settings, **given.get("options", {})}
+    return given
+
+
+def _value(option: RunOption, value: Any, workload_name: str | None) -> Any:
+    if option.field in ("options", "settings"):
+        if isinstance(value, Mapping):
+            value = [f"{name}={setting}" for name, setting in value.items()]
+        texts = value if isinstance(value, list | tuple) else [value]
+        if not all(isinstance(text, str) for text in texts):
+            raise BadInput(f"--{option.name}: {value!r} is not of the form NAME=VALUE")
+        if option.field == "settings":
+            return _named_values(texts)
+        return settings_of(workload_name, texts)
+    if option.field == "faults" and isinstance(value, str):
+        value = _kinds(value)
+    try:
+        return msgspec.convert(value, option.type)
+    except msgspec.ValidationError as error:
+        raise BadInput(f"--{option.name}: {error}") from error
+
+
+def _kinds(text: str) -> list[str]:
+    """Parse a comma-separated list of fault kinds; "none" gives an empty list.
+
+    Empty text raises ``BadInput``: it probably comes from an unset shell variable, and would switch
+    off all faults.
+    """
+    kinds = [kind for part in text.split(",") if (kind := part.strip())]
+    if not kinds:
+        raise BadInput("--faults: the list is empty; name kinds of faults, or say 'none'")
+    if kinds == ["none"]:
+        return []
+    if "none" in kinds:
+        raise BadInput(f"--faults: 'none' cannot be combined with faults, as in {text!r}")
+    return kinds
+
+
+def _named_values(texts: Iterable[str]) -> dict[str, str]:
+    """Parse the "NAME=VALUE" settings of a user's system; the system checks them later."""
+    settings: dict[str, str] = {}
+    for text in texts:
+        name, equals, value = text.partition("=")
+        if not equals:
+            raise BadInput(f"--set {name}: it has no value; write NAME=VALUE")
+        if name in settings:
+            raise BadInput(f"--set {name}: it is given twice")
+        settings[name] = value
+    return settings
+
+
+def settings_of(name: str | None, texts: Iterable[str]) -> dict[str, Setting]:
+    """Parse "NAME=VALUE" options of the workload ``name``, or of any workload if it is ``None``.
+
+    Raises ``BadInput`` if an option is wrong.
+    """
+    with _named():
+        return settings(name, texts)
+
+
+def check_options(chosen: RunOptions) -> None:
+    """Raise ``BadInput`` if an option is out of range or names something unknown."""
+    for name, option in OPTIONS.items():
+        value = getattr(chosen, option.field)
+        if isinstance(value, int | float) and not isinstance(value, bool):
+            check_number(name, value)
+    if chosen.time_s * chosen.rate_hz > OPERATIONS_MAX:
+        calls = f"{chosen.rate_hz:g} operations a second for {chosen.time_s:g} s"
+        raise BadInput(
+            f"--rate: {calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
+            " lower --rate or --time"
+        )
+    if chosen.system is not None:
+        _check_own_system(chosen)
+    elif chosen.settings:
+        raise BadInput(f"--set {next(iter(chosen.settings))}: --set works only with --system")
+    if chosen.reads not in READS:
+        raise BadInput(f"--reads: {not_one_of(chosen.reads, READS)}")
+    if chosen.bug is not None and chosen.bug not in CATALOGUE:
+        raise BadInput(f"--bug: {not_a_bug(chosen.bug, CATALOGUE)}")
+    workload_of(chosen)
+
+
+def _check_own_system(chosen: RunOptions) -> None:
+    """Raise ``BadInput`` for options, such as ``--bug``, that do not work with ``--system``."""
+    ours = {
+        "--bug": chosen.bug is not None,
+        "--tls": chosen.tls,
+        "--reads": chosen.reads != Consistency.LINEARIZABLE.value,
+        "--option retries": "retries" in chosen.options,
+    }
+    if meant := [option for option, given in ours.items() if given]:
+        raise BadInput(
+            f"{meant[0]}: works only with Hearsay's own cluster, not with {chosen.system}"
+        )
+
+
+def workload_of(chosen: RunOptions) -> Workload:
+    """Return the workload that the options name.
+
+    Raises:
+        BadInput: There is no such workload, or it does not accept a given ``--option``.
+    """
+    with _named():
+        return workload(chosen.workload, chosen.options)
+
+
+def clients_of(chosen: RunOptions) -> ClientOptions:
+    """Return the client settings of a run; raise ``BadInput`` if one is out of range."""
+    with _named():
+        return clients(chosen.options)
+
+
+def opening_of(chosen: RunOptions, schedule: Schedule) -> Opened:
+    """Return the first line of the run's journal."""
+    faults = tuple(step.fault.describe() for step in schedule.steps[:-1])
+    return Opened(
+        workload=chosen.workload,
+        options=chosen.options,
+        faults=faults,
+        condition=chosen.condition or UNSET,
+        consistency_model=chosen.consistency_model or UNSET,
+    )
+
+
+@contextmanager
+def _named() -> Iterator[None]:
+    """Turn an unknown workload or a bad workload option into ``BadInput``, naming the flag."""
+    try:
+        yield
+    except UnknownWorkload as error:
+        raise BadInput(f"--workload: {not_one_of(error.name, WORKLOADS)}") from error
+    except BadOption as error:
+        raise BadInput(f"--option: {error}") from error

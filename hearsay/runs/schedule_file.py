@@ -1,0 +1,37 @@
+"""Read a schedule of faults from a file: TOML written by hand, or JSON of a stored run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from hearsay.errors import BadInput
+from hearsay.nemesis import schedule, toml_schedule
+from hearsay.nemesis.errors import MalformedSchedule
+from hearsay.nemesis.fitting import check_fits
+from hearsay.nemesis.schedule import Schedule
+from hearsay.system_under_test.names import NodeId
+
+
+def load_schedule(name: str, nodes: Sequence[NodeId]) -> Schedule:
+    """Read the schedule in the file ``name`` for a cluster of ``nodes``.
+
+    Raises:
+        BadInput: The file is missing, malformed or does not fit the cluster; the message names
+            file, line and field.
+    """
+    file = Path(name)
+    try:
+        text = file.read_bytes()
+        if file.suffix == ".json":
+            stored = schedule.decode(text)
+            check_fits(stored, nodes)
+            return stored
+        return toml_schedule.read(text.decode(), nodes)
+    except OSError as error:
+        raise BadInput(f"--schedule: {name}: {error.strerror}") from error
+    except UnicodeDecodeError as error:
+        raise BadInput(f"--schedule: {name}: not UTF-8 at byte {error.start}") from error
+    except MalformedSchedule as error:
+        separator = ": " if file.suffix == ".json" else ":"
+        raise BadInput(f"--schedule: {name}{separator}{error}") from error

@@ -1,0 +1,292 @@
+"""Store runs on disk, one directory each, and find them by name.
+
+::
+
+    runs/<workload>/<UTC time>-<seed>/
+      run.json  schedule.json  journal.jsonl  nodes/  verdict.json  report.html
+    runs/campaigns/                     files of ``hearsay.campaign``
+    runs/latest, runs/latest-failed     links, replaced atomically
+    runs/.hearsay-index.sqlite          ``hearsay.runs.index``; can be deleted at any time
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from threading import get_ident
+from typing import Final
+
+import msgspec
+
+from hearsay.checker.verdict import Valid, Verdict, combine
+from hearsay.errors import BadInput, EnvironmentFailure
+from hearsay.files import read_json
+from hearsay.nemesis import schedule as schedules
+from hearsay.nemesis.errors import NemesisError
+from hearsay.nemesis.schedule import Schedule
+from hearsay.runs.record import SCHEMA_VERSION, RunRecord, as_of
+from hearsay.runs.verdict_file import read_verdicts
+
+LATEST = "latest"
+LATEST_FAILED = "latest-failed"
+CAMPAIGNS = "campaigns"
+"""The store's subdirectory for campaigns. Its other subdirectories are named after workloads."""
+
+FREE_MIN: Final = 32 << 20
+"""A run needs at least this much free space on the disk, in bytes."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunDirectory:
+    """The files of one run."""
+
+    path: Path
+
+    @property
+    def record(self) -> Path:
+        return self.path / "run.json"
+
+    @property
+    def schedule(self) -> Path:
+        return self.path / "schedule.json"
+
+    @property
+    def journal(self) -> Path:
+        return self.path / "journal.jsonl"
+
+    @property
+    def clients(self) -> Path:
+        """Return the path of a live run's log of client requests (see ``client_log.py``)."""
+        return self.path / "clients.jsonl"
+
+    @property
+    def verdict(self) -> Path:
+        return self.path / "verdict.json"
+
+    @property
+    def report(self) -> Path:
+        return self.path / "report.html"
+
+    @property
+    def shrunk(self) -> Path:
+        """Return the path of the JSON file that holds a shrunk run's calls and faults."""
+        return self.path / "shrunk.json"
+
+    @property
+    def regression_test(self) -> Path:
+        return self.path / "test_shrunk.py"
+
+    @property
+    def nodes(self) -> Path:
+        return self.path / "nodes"
+
+    @property
+    def seal(self) -> Path:
+        """Return the path of the file of trace checksums (see ``hearsay.runs.seal``)."""
+        return self.path / "traces.json"
+
+    def traces(self) -> dict[str, Path]:
+        """Return the path of each node's trace file, omitting nodes that wrote none."""
+        found = sorted(self.nodes.glob("*/trace.jsonl"))
+        return {path.parent.name: path for path in found}
+
+    def files(self) -> Iterator[os.stat_result]:
+        """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""
+        for folder, _, names in os.walk(self.path):
+            for name in names:
+                with suppress(FileNotFoundError):
+                    yield os.lstat(f"{folder}/{name}")
+
+    def is_ours(self) -> bool:
+        """Return whether Hearsay made this folder: it is no link, and its ``run.json`` parses."""
+        try:
+            self.read_record()
+        except BadInput:
+            return False
+        return not any(path.is_symlink() for path in (self.record, self.path, self.path.parent))
+
+    def drop_data(self) -> None:
+        """Delete what the nodes of a user's system have written, but no log and nothing linked."""
+        for node in _entries(self.nodes):
+            for entry in _entries(node):
+                if _is_folder(entry):
+                    shutil.rmtree(entry, ignore_errors=True)
+                elif entry.suffix != ".log":
+                    entry.unlink(missing_ok=True)
+
+    def read_record(self) -> RunRecord:
+        """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
+        record = read_json(self.record, RunRecord, SCHEMA_VERSION)
+        config = as_of(record.schema_version, record.config)
+        return msgspec.structs.replace(record, schema_version=SCHEMA_VERSION, config=config)
+
+    def read_schedule(self) -> Schedule:
+        """Read the planned faults; raise ``BadInput`` if there is no valid ``schedule.json``."""
+        try:
+            return schedules.decode(self.schedule.read_bytes())
+        except (OSError, NemesisError) as error:
+            raise BadInput(f"{self.schedule}: {error}") from error
+
+    def read_verdict(self) -> Verdict | None:
+        """Return the verdict of the whole run; ``None`` if it was not judged yet."""
+        if not self.verdict.exists():
+            return None
+        return combine(read_verdicts(self.verdict).values())
+
+    def has_failed(self) -> bool:
+        """Return whether the run was judged, and is not valid."""
+        try:
+            return not isinstance(self.read_verdict(), Valid | None)
+        except BadInput:
+            return False
+
+
+class RunStore:
+    """The runs below one directory."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
+    def create(self, record: RunRecord) -> RunDirectory:
+        """Create the directory of a new run, and write ``run.json`` into it.
+
+        Raises:
+            EnvironmentFailure: The directory cannot be created or written, or the disk is full.
+        """
+        stem = f"{record.started.replace('-', '').replace(':', '')}-{record.config.seed}"
+        parent = self.root / record.config.workload
+        try:
+            parent.mkdir(parents=True, exist_ok=True)
+            _require_room(parent)
+            run = RunDirectory(make_unique(parent, stem).resolve())
+            run.nodes.mkdir()
+            run.record.write_bytes(_pretty(record))
+        except OSError as error:
+            raise EnvironmentFailure(
+                f"cannot write runs below {self.root}: {error.strerror}"
+            ) from error
+        self._link(LATEST, run)
+        return run
+
+    def adopt(self, run: RunDirectory) -> RunDirectory:
+        """Move a failed run here from another store; point ``latest`` and ``latest-failed`` at it.
+
+        Raises:
+            EnvironmentFailure: It cannot be moved.
+        """
+        parent = self.root / run.path.parent.name
+        try:
+            parent.mkdir(parents=True, exist_ok=True)
+            place = make_unique(parent, run.path.name).resolve()
+            shutil.copytree(run.path, place, symlinks=True, dirs_exist_ok=True)
+            shutil.rmtree(run.path)
+        except OSError as error:
+            raise EnvironmentFailure(
+                f"cannot move {run.path} into {self.root}: {error.strerror}"
+            ) from error
+        moved = RunDirectory(place)
+        self._link(LATEST, moved)
+        self._link(LATEST_FAILED, moved)
+        return moved
+
+    def forget(self, run: RunDirectory) -> None:
+        """Delete a run; if ``latest`` or ``latest-failed`` pointed to it, move the link.
+
+        ``latest`` moves to the newest remaining run, and ``latest-failed`` to the newest failed
+        one. A link is removed if there is no such run. A folder that is not ours is left alone.
+        """
+        if not run.is_ours():
+            return
+        shutil.rmtree(run.path, ignore_errors=True)
+        for name in (LATEST, LATEST_FAILED):
+            link = self.root / name
+            if link.is_symlink() and not link.exists():
+                link.unlink(missing_ok=True)
+                left = filter(RunDirectory.is_ours, reversed(list(self.runs())))
+                newest = next((one for one in left if name == LATEST or one.has_failed()), None)
+                if newest is not None:
+                    self._link(name, newest)
+
+    def judged(self, run: RunDirectory, verdict: Verdict) -> None:
+        """Update the store after ``run`` was judged.
+
+        Point ``latest-failed`` at the run unless it is valid. Touch the run's parent directory, so
+        that ``RunIndex`` scans that directory again.
+        """
+        is_here = run.path.resolve().is_relative_to(self.root.resolve())
+        if is_here and not isinstance(verdict, Valid):
+            self._link(LATEST_FAILED, run)
+        with suppress(OSError):  # The store may be read-only.
+            os.utime(run.path.parent)
+
+    def find(self, name: str) -> RunDirectory:
+        """Return the run that ``name`` means.
+
+        It may be a path, "WORKLOAD/RUN" within the store, just "RUN", or a link such as "latest".
+
+        Raises:
+            BadInput: There is no such run, or more than one.
+        """
+        for candidate in (Path(name), self.root / name):
+            if (candidate / "run.json").is_file():
+                return RunDirectory(candidate.resolve())
+        matches = [run for run in self.runs() if run.path.name == name]
+        if len(matches) == 1:
+            return matches[0]
+        problem = "no such run" if not matches else f"{len(matches)} runs have that name"
+        raise BadInput(f"{name}: {problem} in {self.root} ('hearsay runs' lists all)")
+
+    def runs(self) -> Iterator[RunDirectory]:
+        """Yield every run, oldest first."""
+        found = {path.parent.resolve() for path in self.root.glob("*/*/run.json")}
+        for path in sorted(found, key=lambda path: (path.name, path)):
+            yield RunDirectory(path)
+
+    def _link(self, name: str, run: RunDirectory) -> None:
+        link = self.root / name
+        if link.exists() and not link.is_symlink():
+            return  # Somebody else's file or folder has this name.
+        temporary = self.root / f".{name}.{os.getpid()}.{get_ident()}"
+        temporary.unlink(missing_ok=True)
+        temporary.symlink_to(os.path.relpath(run.path, self.root.resolve()))
+        temporary.replace(link)
+
+
+def _is_folder(path: Path) -> bool:
+    return path.is_dir() and not path.is_symlink()
+
+
+def _entries(path: Path) -> list[Path]:
+    """Return the contents of a folder, or nothing if ``path`` is a link or a file."""
+    return list(path.iterdir()) if _is_folder(path) else []
+
+
+def _require_room(folder: Path) -> None:
+    """Raise ``EnvironmentFailure`` now if the disk is nearly full, rather than in mid-run."""
+    free = shutil.disk_usage(folder).free
+    if free < FREE_MIN:
+        raise EnvironmentFailure(
+            f"no space left for runs in {folder}: only {free / 2**20:.1f} MiB are free, and a run"
+            f" needs {FREE_MIN >> 20}; 'hearsay runs --prune' deletes old runs"
+        )
+
+
+def make_unique(parent: Path, stem: str) -> Path:
+    """Create the folder ``stem`` in ``parent``, adding a number if the name is taken."""
+    attempt = 1
+    while True:
+        path = parent / (stem if attempt == 1 else f"{stem}-{attempt}")
+        try:
+            path.mkdir()
+        except FileExistsError:
+            attempt += 1
+        else:
+            return path
+
+
+def _pretty(record: RunRecord) -> bytes:
+    return msgspec.json.format(msgspec.json.encode(record), indent=2) + b"\n"

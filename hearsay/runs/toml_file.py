@@ -1,0 +1,45 @@
+"""Read TOML files as typed values, with errors that name file, line and field."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from hearsay.errors import BadInput
+from hearsay.histories.misfit import Field, misfit_of
+from hearsay.nemesis.toml_lines import MalformedToml, line_of, parse
+
+Value = TypeVar("Value")
+
+
+class TomlFile:
+    """The text of a TOML file, with methods to decode it and to report errors in it."""
+
+    def __init__(self, path: Path) -> None:
+        """Read the file; raise ``BadInput`` if that fails."""
+        self.path = path
+        try:
+            self.text = path.read_text(encoding="utf-8")
+        except OSError as error:
+            raise BadInput(f"{path}: {error.strerror}") from error
+        except UnicodeDecodeError as error:
+            raise BadInput(f"{path}: not UTF-8: {error}") from error
+
+    def decoded(self, kind: type[Value]) -> Value:
+        """Decode the file as the type ``kind``; raise ``BadInput`` if it is malformed."""
+        try:
+            return msgspec.convert(parse(self.text), kind, str_keys=True)
+        except MalformedToml as error:
+            if error.field:
+                raise self.wrong(error.field, error.problem) from error
+            raise BadInput(f"{self.path}:{error.line}: not TOML: {error.problem}") from error
+        except msgspec.ValidationError as error:
+            raise self.wrong(*misfit_of(error)) from error
+
+    def wrong(self, field: Field, problem: str) -> BadInput:
+        """Return the error to raise for ``problem``; it names the file, the line and the field."""
+        name = "".join(f"[{part + 1}]" if isinstance(part, int) else f".{part}" for part in field)
+        said = f"{name.lstrip('.')}: {problem}" if name else problem
+        return BadInput(f"{self.path}:{line_of(self.text, field)}: {said}")

@@ -1,0 +1,144 @@
+"""Read and write ``verdict.json``: the verdict of every checker, with its evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final, assert_never
+
+import msgspec
+from msgspec import Struct
+
+from hearsay.checker.anomalies import headline_of
+from hearsay.checker.verdict import (
+    Anomaly,
+    Cause,
+    Inconclusive,
+    Invalid,
+    Observations,
+    Valid,
+    Verdict,
+    combine,
+)
+from hearsay.errors import BadInput
+from hearsay.files import read_json, replace_file
+
+SCHEMA_VERSION: Final = 1
+
+UNCOUNTED: Final = Observations(used=1, what="observations (an older Hearsay stored no count)")
+"""A placeholder for the ``Observations`` of a valid verdict in old files, which have no count."""
+
+
+class _Checked(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One checker's verdict as stored in ``verdict.json``.
+
+    The ``Observations`` of a valid verdict are stored flat, in the fields ``used``, ``what`` and
+    ``left_out``.
+    """
+
+    checker: str
+    verdict: str
+    used: int = 0
+    what: str = ""
+    left_out: tuple[tuple[str, int], ...] = ()
+    note: str = ""
+    cause: Cause | None = None
+    detail: str = ""
+    anomalies: tuple[Anomaly, ...] = ()
+    more: int = 0
+    loss: str = ""
+
+
+class _VerdictFile(Struct, frozen=True, kw_only=True):
+    schema_version: int
+    verdict: str
+    sentence: str
+    warnings: tuple[str, ...] = ()
+    checkers: tuple[_Checked, ...]
+
+
+def word(verdict: Verdict) -> str:
+    """Return "valid", "invalid" or "inconclusive"."""
+    return type(verdict).__name__.lower()
+
+
+def sentence(verdict: Verdict) -> str:
+    """Return the verdict as one sentence."""
+    match verdict:
+        case Valid(note=note):
+            return f"Valid: no violation found ({note})." if note else "Valid: no violation found."
+        case Invalid(anomalies=(first, *rest), more=more):
+            others = f" ({len(rest) + more:,} more)" if rest else ""
+            return f"Invalid: {verdict.loss and f'{verdict.loss}. '}{headline_of(first)}{others}"
+        case Invalid():
+            raise AssertionError("an invalid verdict must include evidence")
+        case Inconclusive(cause=cause, detail=detail):
+            return f"Inconclusive: {cause.value}: {detail}"
+        case _:
+            assert_never(verdict)
+
+
+def write_verdicts(
+    path: Path, verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] = ()
+) -> None:
+    replace_file(path, encode_verdicts(verdicts, warnings) + b"\n")
+
+
+def encode_verdicts(verdicts: Mapping[str, Verdict], warnings: tuple[str, ...] = ()) -> bytes:
+    """Return the contents of ``verdict.json``, indented for people."""
+    whole = combine(verdicts.values())
+    file = _VerdictFile(
+        schema_version=SCHEMA_VERSION,
+        verdict=word(whole),
+        sentence=sentence(whole),
+        warnings=warnings,
+        checkers=tuple(_checked(name, verdict) for name, verdict in verdicts.items()),
+    )
+    return msgspec.json.format(msgspec.json.encode(file), indent=2)
+
+
+def read_verdicts(path: Path) -> dict[str, Verdict]:
+    """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
+    file = read_json(path, _VerdictFile, SCHEMA_VERSION)
+    return {checked.checker: _verdict(path, checked) for checked in file.checkers}
+
+
+def _checked(name: str, verdict: Verdict) -> _Checked:
+    match verdict:
+        case Valid(observed=observed, note=note):
+            return _Checked(
+                checker=name,
+                verdict=word(verdict),
+                used=observed.used,
+                what=observed.what,
+                left_out=observed.left_out,
+                note=note,
+            )
+        case Invalid(anomalies=anomalies, note=note, more=more):
+            return _Checked(
+                checker=name,
+                verdict=word(verdict),
+                note=note,
+                anomalies=anomalies,
+                more=more,
+                loss=verdict.loss,
+            )
+        case Inconclusive(cause=cause, detail=detail):
+            return _Checked(checker=name, verdict=word(verdict), cause=cause, detail=detail)
+        case _:
+            assert_never(verdict)
+
+
+def _verdict(path: Path, checked: _Checked) -> Verdict:
+    match checked:
+        case _Checked(verdict="valid", used=used, what=what, left_out=left_out, note=note):
+            observed = Observations(used=used, what=what, left_out=left_out)
+            return Valid(observed if used > 0 else UNCOUNTED, note)
+        case _Checked(verdict="invalid", anomalies=anomalies, note=note, more=more) if anomalies:
+            return Invalid(anomalies, note, more, checked.loss)
+        case _Checked(verdict="inconclusive" | "unknown", cause=Cause() as cause, detail=detail):
+            return Inconclusive(cause, detail)
+        case _:
+            raise BadInput(
+                f"{path}: checker {checked.checker}: malformed verdict {checked.verdict!r}"
+            )

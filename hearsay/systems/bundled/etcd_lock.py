@@ -1,0 +1,51 @@
+"""etcd's lock, used as the only protection of the data that clients read and write.
+
+A client takes the lock, reads, works, writes, and gives the lock back.  The lock's lease expires
+after two seconds, so somebody else can get the lock while the client is still working.  To see the
+lost writes, run with --workload set-full --faults pause.  The setting fenced=yes makes etcd refuse
+the write of a client that has lost its lock.
+"""
+
+from time import sleep
+from typing import Any
+
+from hearsay import Call, Node, Outcome
+from hearsay.histories.call import Read
+from hearsay.systems.bundled import etcd
+
+WORK_S = 0.05
+
+
+class Client(etcd.Client):
+    def __init__(self, node: Node, seconds: int, is_fenced: bool) -> None:
+        super().__init__(node)
+        self.seconds, self.is_fenced = seconds, is_fenced
+
+    def call(self, call: Call) -> Outcome:
+        if isinstance(call, Read):
+            return super().call(call)
+        lease = self.ask("lease/grant", {"TTL": self.seconds})["ID"]
+        name = etcd.encoded(f"lock of {call.key}")
+        self.lock = self.ask("lock/lock", {"name": name, "lease": lease})["key"]
+        outcome = super().call(call)
+        self.ask("lock/unlock", {"key": self.lock})
+        return outcome
+
+    def ask(self, method: str, question: Any) -> dict[str, Any]:
+        if method == "kv/txn":  # Replace the usual check for conflicts, to rely on the lock.
+            sleep(WORK_S)
+            is_held = {"key": self.lock, "target": "VERSION", "version": 1}
+            question["compare"] = [is_held] if self.is_fenced else []
+        return super().ask(method, question)
+
+
+class EtcdLock(etcd.Etcd):
+    default_workload = "set-full"
+    lease: int = 2
+    fenced: bool = False
+
+    def connect(self, node: Node) -> Client:
+        return Client(node, self.lease, self.fenced)
+
+
+system = EtcdLock()

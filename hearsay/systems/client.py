@@ -1,0 +1,238 @@
+"""Make calls through a user's clients, and turn every result or error into an outcome."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Container, Mapping
+from decimal import Decimal
+from inspect import getattr_static
+from typing import Final, TypeAlias
+
+import msgspec
+
+from hearsay.histories.call import (
+    Call,
+    CompareAndSet,
+    Failed,
+    GenerateId,
+    Indeterminate,
+    Ok,
+    Outcome,
+    answers_with,
+)
+from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.interface.node import Node
+from hearsay.systems.interface.refusals import is_refusal
+from hearsay.systems.interface.system import Client
+from hearsay.systems.keys import with_prefix
+from hearsay.systems.user_code import Raised, UserThread, defined_at
+
+CLOSE_MAX_S: Final = 2.0
+CONNECT_MAX_S: Final = 15.0
+"""The time after which ``System.connect`` is given up.  It may outlast many calls' time-outs."""
+
+_NOT_TEXTS: Final = (bytes, bytearray, Decimal)
+"""Types that database drivers return, and that msgspec must not silently convert to strings."""
+
+
+class GuardedClient:
+    """Wraps a user's client for one node, and connects it at the first call.
+
+    If connecting fails, the call's outcome is ``Failed``, since it was certainly not executed.  If
+    the call is cancelled meanwhile, connecting goes on, and the next call waits for it.
+    """
+
+    def __init__(self, system: GuardedSystem, node: Node) -> None:
+        self._system = system
+        self._node = node
+        self._thread = UserThread()
+        self._client: Client | None = None
+        self._connecting: asyncio.Task[Failed | Raised | None] | None = None
+        self._latest: Client | None = None
+
+    @property
+    def connected(self) -> bool:
+        return self._client is not None
+
+    @property
+    def connecting(self) -> bool:
+        """Return whether the last call has got no further than waiting for the connection."""
+        return self._connecting is not None
+
+    @property
+    def asked(self) -> str:
+        """Return the node that got the last call: ``Client.asked``, or else the connected node."""
+        # A static lookup runs no code of the user, which could block.
+        named = getattr_static(self._latest, "asked", None)
+        return named if isinstance(named, str) and named in self._node.members else self._node.name
+
+    async def call(self, call: Call) -> Outcome:
+        """Make ``call`` and return its outcome, whatever the user's client does.
+
+        The caller must cancel a call that takes too long.
+        """
+        mistake: str | None = None
+        try:
+            outcome = await self._outcome(call)
+        except Raised as error:
+            if error.__cause__ and is_refusal(error.__cause__, self._system.system.refusals):
+                outcome = Failed(error.said)
+                await self._disconnect()  # Disconnect to discard any half-done transaction.
+            else:
+                # Omit the line of code for errors of the system, so that calls that failed for the
+                # same reason are counted together.
+                outcome = Indeterminate(str(error) if error.is_mistake else error.said)
+                mistake = str(error) if error.is_mistake else None
+        # A call that timed out was cancelled and does not get here: it says nothing about the
+        # client.
+        self._system.ended(outcome, mistake)
+        return outcome
+
+    async def close(self) -> None:
+        """Close the user's client; give up after ``CLOSE_MAX_S``."""
+        if self._connecting is not None:
+            self._connecting.cancel()
+        await self._disconnect()
+        self._thread.close()
+
+    async def _disconnect(self) -> None:
+        client, self._client = self._client, None
+        if client is None:
+            return
+        try:
+            async with asyncio.timeout(CLOSE_MAX_S):
+                await self._system.run(client.close, thread=self._thread)
+        except TimeoutError:
+            pass  # A cut link may keep the client from closing.
+        except Raised as error:
+            if error.is_mistake:
+                self._system.blame(f"close(): {error}")
+
+    async def _outcome(self, call: Call) -> Outcome:
+        if self._client is None or self._connecting is not None:
+            self._connecting = self._connecting or asyncio.create_task(self._connect())
+            problem = await asyncio.shield(self._connecting)
+            self._connecting = None
+            if isinstance(problem, Raised):
+                raise problem
+            if problem is not None:
+                return problem
+        assert self._client is not None
+        self._latest = self._client  # ``asked`` needs the client even after a refusal closes it.
+        asked = with_prefix(call, self._node.prefix) if self._node.prefix else call
+        answer = await self._system.run(self._client.call, asked, thread=self._thread)
+        try:
+            return _outcome_in(answer, call)
+        except TypeError as error:
+            wrong = Raised(error, defined_at(self._client.call))
+            self._system.blame(f"call(): {wrong}")
+            raise wrong from error
+
+    async def _connect(self) -> Failed | Raised | None:
+        """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
+        try:
+            async with asyncio.timeout(CONNECT_MAX_S):
+                self._client = await self._system.connect(self._node, self._thread)
+        except TimeoutError:
+            self._thread.close()  # A plain function still blocks it.
+            self._thread = UserThread()
+            return Failed(f"no connection within {CONNECT_MAX_S:g} s")
+        except Raised as error:
+            if isinstance(error.__cause__, Exception) and not error.is_mistake:
+                return Failed(f"no connection: {error.__cause__}".rstrip(": "))
+            return error
+        return None
+
+
+Connections: TypeAlias = dict[str, GuardedClient]
+"""The clients of one process, by the names of their nodes."""
+
+
+class RoutedClient:
+    """The client of one Jepsen process: it routes calls to nodes, with a connection to each."""
+
+    def __init__(
+        self,
+        system: GuardedSystem,
+        nodes: Mapping[str, Node],
+        serving: Container[str],
+        choose: Callable[[], str],
+        unfinished: list[Connections],
+    ) -> None:
+        """Prepare to create a ``GuardedClient`` for each node on first use.
+
+        Args:
+            system: The system whose clients these are.
+            nodes: All nodes by their names, with the ports where clients reach them.
+            serving: The names of the running nodes; the caller keeps this up to date.
+            choose: A callback that returns the name of the node for the next call.
+            unfinished: A list that this process shares with its successors.  If a call times out
+                while connecting, its process is retired, but has sent nothing.  So it leaves its
+                connections here, and the next process goes on with them.
+        """
+        self._unfinished = unfinished
+        self._chosen = ""
+        self._system = system
+        self._nodes = nodes
+        self._serving = serving
+        self._choose = choose
+        self._clients: Connections = {}
+
+    @property
+    def asked(self) -> str:
+        """Return the node that the latest call went to; "" before the first."""
+        return self._clients[self._chosen].asked if self._chosen else ""
+
+    async def call(self, call: Call) -> Outcome:
+        """Make ``call`` to one node and return its outcome.
+
+        If the node is known to be down, and there is no connection to it, return ``Failed`` without
+        trying. (The proxy would accept the connection, and the outcome would then be
+        indeterminate.)
+        """
+        if not self._clients and self._unfinished:
+            self._clients = self._unfinished.pop(0)
+        self._chosen = self._choose()
+        if self._chosen not in self._clients:
+            node = self._nodes[self._chosen]
+            self._clients[self._chosen] = GuardedClient(self._system, node)
+        client = self._clients[self._chosen]
+        if not client.connected and self._chosen not in self._serving:
+            return Failed(f"no connection: {self._chosen} is down")
+        return await client.call(call)
+
+    async def close(self) -> None:
+        """Close all clients at the same time, unless the last call was still connecting."""
+        if self._chosen and self._clients[self._chosen].connecting:
+            self._unfinished.append(self._clients)
+        else:
+            await asyncio.gather(*(client.close() for client in self._clients.values()))
+
+
+def _outcome_in(answer: object, call: Call) -> Outcome:
+    """Convert what the user's client returned to an outcome; raise ``TypeError`` if invalid."""
+    try:
+        # Encode and decode as the journal does: lists become tuples, and wrong types raise.
+        plain = msgspec.to_builtins(answer, builtin_types=_NOT_TEXTS)
+        outcome: Outcome = msgspec.convert(plain, Outcome)
+    except Exception as error:  # Whatever the client returned, it is not an outcome.
+        problem = f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...): {error}"
+        raise TypeError(problem) from error
+    if not isinstance(outcome, Ok):
+        return outcome
+    if not answers_with(call, len(outcome.values)):
+        raise TypeError(f"{answer!r} is not a valid answer to {call}")
+    if isinstance(call, CompareAndSet) and isinstance(outcome.values[0], bool):
+        raise TypeError(
+            f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
+            " there, or Failed(...) if nothing was replaced and the old value is unknown"
+        )
+    for value in () if isinstance(call, GenerateId) else outcome.values:
+        for scalar in value if isinstance(value, tuple) else (value,):
+            is_text = isinstance(scalar, str) and scalar.isdecimal()
+            if is_text or (isinstance(scalar, float) and scalar.is_integer()):
+                # Clients write only integers: "5" or 5.0 would look like a value that nobody wrote.
+                raise TypeError(
+                    f"{answer!r} contains {scalar!r}, which must be an int: use int({scalar!r})"
+                )
+    return outcome

@@ -1,0 +1,239 @@
+"""Load a user's system, and check before a run that it can do what the run needs.
+
+``--system`` names a system as ``store.py``, ``store.py:NAME`` or ``package.module:NAME``. Systems
+that come with Hearsay have bare names, such as ``etcd``.
+"""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import re
+import sys
+from collections.abc import Collection, Mapping
+from pathlib import Path, PurePath
+from types import ModuleType
+from typing import Any, Final
+
+from hearsay.errors import BadInput
+from hearsay.judging.asked import with_promise
+from hearsay.limits import not_one_of
+from hearsay.nemesis.fault import HealAll, kind_of
+from hearsay.nemesis.kinds import KINDS, suffered_by
+from hearsay.nemesis.schedule import Schedule
+from hearsay.operating_system import require_linux
+from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.system_under_test.control import Damageable, Killable, Partitionable, Pausable, Powered
+from hearsay.systems.interface.settings import with_settings
+from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.user_code import BUNDLED, Raised, in_time
+
+DEFAULT_NAME: Final = "system"
+IMPORT_MAX_S: Final = 30.0
+
+_METHODS: Final = ("command", "address", "start", "kill", "pause", "resume")
+
+
+_MEANS: Final[Mapping[type, tuple[str, ...]]] = {
+    Killable: ("kill", "start"),
+    Pausable: ("pause", "resume"),
+    Partitionable: (),
+}
+"""The ``System`` methods that each group of faults needs if Hearsay does not run the nodes."""
+
+
+def prepare(
+    config: RunOptions, schedule: Schedule, given: System | None = None
+) -> tuple[System | None, RunOptions]:
+    """Load the system of ``config``, apply the ``--set`` values, and check that it fits the run.
+
+    Args:
+        config: The options of the run.
+        schedule: The planned faults.
+        given: The system, if it is already loaded.
+
+    Returns:
+        The system (``None`` for Hearsay's own cluster), and the options of the run, which now
+        include the system's consistency guarantee.
+
+    Raises:
+        BadInput: The system cannot be loaded, is incomplete, or does not support a planned fault;
+            or what it promises does not fit the workload.
+        EnvironmentFailure: This machine cannot make live runs.
+    """
+    require_linux()
+    if config.system is None:
+        return None, config
+    system = with_settings(given or load_system(config.system), config.settings)
+    _require_complete(system)
+    _require_means(system, config, schedule)
+    return system, with_promise(config, system.promises)
+
+
+def with_defaults(typed: Mapping[str, Any], given: System | None = None) -> dict[str, Any]:
+    """Return the options that the user gave (``typed``), plus the system's own defaults.
+
+    The result always names a workload, because parsing ``--option`` depends on the workload.
+    ``given`` is the system, if it is already loaded. Raises what ``load_system`` raises.
+    """
+    chosen = {name: value for name, value in typed.items() if value is not None}
+    workload, nodes = OPTIONS["workload"].default, None
+    if chosen.get("system", "none") != "none":
+        system = given or load_system(chosen["system"])
+        workload, nodes = system.default_workload or workload, system.default_nodes
+    return {"workload": workload, "nodes": nodes, **chosen}
+
+
+def load_system(where: str) -> System:
+    """Return the system that ``where`` names.  This imports, and so runs, the user's code.
+
+    Raises:
+        BadInput: There is no such file, module or name, or it is not a ``System``.
+    """
+    if where in bundled():
+        return _bundled(where)
+    if where.isidentifier() and importlib.util.find_spec(where) is None:
+        raise BadInput(f"--system: {not_one_of(where, bundled())}")
+    place, colon, name = where.rpartition(":")
+    if not colon:
+        place, name = where, DEFAULT_NAME
+    found = getattr(_module(place), name, None)
+    if found is None:
+        raise BadInput(f"--system: {place} has no {name!r}; assign your System to that variable")
+    if not isinstance(found, System):
+        raise BadInput(f"--system: {name!r} in {place} is not a System")
+    return found
+
+
+def bundled() -> Mapping[str, Path]:
+    """Return the file of each system that comes with Hearsay, by its name."""
+    return {path.stem: path for path in sorted(BUNDLED.glob("[!_]*.py"))}
+
+
+def _bundled(name: str) -> System:
+    """Return a system that comes with Hearsay.
+
+    Raises:
+        BadInput: The Python package that its clients use is not installed.
+    """
+    place = f"hearsay.systems.bundled.{name}"
+    try:
+        system: System = importlib.import_module(place).system
+    except ModuleNotFoundError as error:
+        raise BadInput(
+            f"--system {name}: the Python package {error.name} is not installed;"
+            f" try: {sys.executable} -m pip install 'hearsay[{name.partition('_')[0]}]'"
+        ) from error
+    return system
+
+
+def _require_complete(system: System) -> None:
+    """Raise ``BadInput`` if the class of ``system`` lacks a method, or an attribute is wrong."""
+    name = type(system).__name__
+    written = {method for method in _METHODS if overrides(system, method)}
+    if len(written & {"command", "address"}) != 1:
+        raise BadInput(
+            f"--system: {name} needs exactly one of these methods: command() if Hearsay starts"
+            " the nodes, or address() if they run elsewhere"
+        )
+    if {"command", "start"} <= written:
+        raise BadInput(
+            f"--system: {name} has command() and start(); only one of them can start nodes"
+        )
+    for method, other in (("pause", "resume"), ("resume", "pause")):
+        if method in written and other not in written:
+            raise BadInput(f"--system: {name} has {method}(), and needs {other}(), too")
+    for attribute in ("ports", "files", "log_alarms", "refusals"):
+        value = getattr(system, attribute)
+        if isinstance(value, str) or not isinstance(value, Collection):
+            raise BadInput(
+                f"--system: {name}.{attribute} is {value!r}, not a tuple; a tuple of one element"
+                ' needs a comma: ("one",)'
+            )
+    if not system.ports:
+        raise BadInput(f"--system: {name}.ports is {system.ports!r}, not a tuple of port names")
+    if any(map(_is_outside, system.files)):
+        raise BadInput(
+            f"--system: {name}.files is {system.files!r}, not a tuple of globs such as"
+            ' "data/*.log", relative to the node\'s directory'
+        )
+    for pattern in system.log_alarms:
+        try:
+            re.compile(pattern)
+        except (re.error, TypeError) as error:
+            raise BadInput(
+                f"--system: {name}.log_alarms: {pattern!r} is not a regular expression: {error}"
+            ) from error
+
+
+def _is_outside(glob: str) -> bool:
+    """Return whether ``glob`` is empty, absolute or has "..", so may escape its base directory."""
+    return not glob or PurePath(glob).is_absolute() or ".." in PurePath(glob).parts
+
+
+def _require_means(system: System, config: RunOptions, schedule: Schedule) -> None:
+    """Raise ``BadInput`` if ``system`` lacks the methods or the ``files`` that a fault needs."""
+    planned = [step.fault for step in schedule.steps if not isinstance(step.fault, HealAll)]
+    if overrides(system, "command"):
+        damaging = [kind_of(fault) for fault in planned if {Damageable, Powered} & {*fault.needs}]
+        if damaging and not system.files:
+            raise BadInput(
+                f"--faults: {damaging[0]}: {type(system).__name__} does not name the files to"
+                ' damage; give it the attribute files, such as files = ("data/*.log",)'
+            )
+        return
+    able = {kind for kind, methods in _MEANS.items() if all(overrides(system, m) for m in methods)}
+    suffered = suffered_by(able)
+    refused = [kind for kind in config.faults if kind in KINDS and kind not in suffered]
+    refused += [kind_of(fault) for fault in planned if not able.issuperset(fault.needs)]
+    if refused:
+        lacking = [m for kind, methods in _MEANS.items() if kind not in able for m in methods]
+        without = f" and has no {'(), '.join(lacking)}()" if lacking else ""
+        raise BadInput(
+            f"--faults: {refused[0]}: {type(system).__name__} runs outside Hearsay{without},"
+            f" so the only possible faults are {', '.join(suffered)}"
+        )
+
+
+def _module(place: str) -> ModuleType:
+    try:
+        return in_time(_imported, place, seconds=IMPORT_MAX_S)
+    except Raised as error:
+        raise BadInput(f"--system: {place}: {error}") from error
+
+
+def _imported(place: str) -> ModuleType:
+    """Import the file or module ``place``; it is run only once, however often it is imported.
+
+    Imports also look beside the file, and in the current directory.  They look there last, so that
+    a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
+    """
+    path = Path(place).resolve()
+    for folder in map(str, (path.parent, Path.cwd())):
+        if folder not in sys.path:
+            sys.path.append(folder)
+    if not place.endswith(".py"):
+        return importlib.import_module(place)
+    name = path.stem if _is_name_of(path) else f"hearsay_system_{path.stem}"
+    known = sys.modules.get(name)
+    if known is not None and getattr(known, "__file__", None) == str(path):
+        return known
+    spec = importlib.util.spec_from_file_location(name, path)
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    sys.modules[name] = module  # Dataclasses look up their module there.
+    try:
+        spec.loader.exec_module(module)
+    except BaseException:
+        del sys.modules[name]
+        raise
+    return module
+
+
+def _is_name_of(path: Path) -> bool:
+    """Return whether ``path`` can be imported under its stem without shadowing another module."""
+    if not path.stem.isidentifier() or path.stem == "__main__":
+        return False
+    spec = importlib.util.find_spec(path.stem)
+    return spec is None or Path(spec.origin or "").resolve() == path

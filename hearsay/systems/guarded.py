@@ -1,0 +1,299 @@
+"""Guard the harness against the code of a user's ``System``.
+
+Every call into that code has a time limit. A bug in that code, as opposed to one in the system
+under test, is described in ``GuardedSystem.wrong`` and ends the live run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import socket
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, Final, cast
+
+from hearsay.histories.call import Ok, Outcome
+from hearsay.system_under_test.processes.background import in_background
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems.first_calls import FirstCalls
+from hearsay.systems.interface.earlier import addresses_of, earlier_node, is_earlier
+from hearsay.systems.interface.node import Node
+from hearsay.systems.interface.system import Client, System
+from hearsay.systems.user_code import (
+    Raised,
+    UserCodeFailed,
+    UserLoop,
+    UserThread,
+    defined_at,
+)
+
+COMMAND_MAX_S: Final = 60.0
+"""The time limit of ``System.command``, which may prepare a node's files."""
+
+SETUP_MAX_S: Final = 60.0
+"""The time limit of ``System.setup``, ``teardown`` and ``start``."""
+
+ORDER_MAX_S: Final = 20.0
+"""The time limit of ``System.kill``, ``pause`` and ``resume``; less than a nemesis step's."""
+
+QUESTION_MAX_S: Final = 5.0
+"""The time limit of ``System.ready``, ``leader`` and ``unsettled``."""
+
+
+class GuardedSystem:
+    """Wraps a user's ``System``: coroutines run in a separate event loop, functions in threads.
+
+    Attributes:
+        system: The system itself.
+        wrong: A description of the first bug found in the user's code; ``None`` until then.
+        on_wrong: A callback that gets this description as soon as the bug is found.
+        has_answered: True if any call of any client has ended with ``Ok``.
+    """
+
+    def __init__(self, system: System) -> None:
+        self.system: Final = system
+        self.wrong: str | None = None
+        self.on_wrong: Callable[[str], None] | None = None
+        self.has_answered = False
+        self._is_earlier = is_earlier(system)
+        self._first = FirstCalls()
+        self._loop: UserLoop | None = None
+        self._watch: asyncio.Task[None] | None = None
+
+    def open(self) -> None:
+        """Start the event loop of the user's code, and watch for code that blocks it."""
+        self._loop = UserLoop()
+        self._watch = in_background(self._watch_blocking(self._loop))
+
+    async def close(self) -> None:
+        if self._loop is None or self._watch is None:
+            return
+        self._watch.cancel()
+        if (problem := self._first.problem(at_least=1)) is not None:
+            self.blame(problem)
+        if (where := await self._loop.close()) is not None:
+            self.blame(f"your code did not stop when the run ended; it is at {where}")
+
+    def check(self) -> None:
+        """Raise ``UserCodeFailed`` if a bug was found in the user's Python code.
+
+        Do not raise once a client call has succeeded. There is then a history worth checking, and
+        the bug is reported later.
+        """
+        if self.wrong is not None and not self.has_answered:
+            raise UserCodeFailed(self.wrong)
+
+    # --- methods of the system -------------------------------------------------
+
+    async def command(self, node: Node) -> list[str]:
+        """Return the program that runs ``node``, and its arguments.
+
+        Raises:
+            UserCodeFailed: ``System.command`` raised, took too long, or did not return a list.
+        """
+        given = earlier_node(node) if self._is_earlier else node
+        words = await self._must(self.system.command, given, seconds=COMMAND_MAX_S)
+        if isinstance(words, str) or not isinstance(words, Sequence) or not words:
+            raise UserCodeFailed(f"--system: command() returned {words!r}, not a list of strings")
+        return [str(word) for word in words]
+
+    async def address(self, node: Node) -> tuple[str, int]:
+        """Return the IPv4 address and port at which ``node`` is already running.
+
+        Raises:
+            UserCodeFailed: ``System.address`` raised, took too long, or gave no valid "host:port".
+        """
+        told = await self._must(self.system.address, node, seconds=QUESTION_MAX_S)
+        host, colon, port = str(told).rpartition(":")
+        if not (colon and host and port.isdecimal()):
+            raise UserCodeFailed(f"--system: address() returned {told!r}, not 'host:port'")
+        try:
+            return await asyncio.to_thread(socket.gethostbyname, host), int(port)
+        except OSError as error:
+            raise UserCodeFailed(
+                f"--system: address(): cannot resolve {host!r}: {error}"
+            ) from error
+
+    async def setup(self, nodes: Sequence[Node]) -> None:
+        """Prepare the system; raise ``UserCodeFailed`` if ``System.setup`` fails."""
+        await self._must(self.system.setup, nodes, seconds=SETUP_MAX_S)
+
+    async def teardown(self, nodes: Sequence[Node]) -> None:
+        """Call the user's ``System.teardown``; if it fails, record that with ``blame``."""
+        try:
+            await self._must(self.system.teardown, nodes, seconds=SETUP_MAX_S)
+        except UserCodeFailed as error:
+            self.blame(str(error).removeprefix("--system: "))
+
+    async def order(self, method: Callable[[Node], object], node: Node) -> None:
+        """Call the user's ``kill``, ``pause`` or ``resume``.
+
+        Raises:
+            UserCodeFailed: The method raised or took too long, so the node's state is unknown.
+        """
+        await self._must(method, node, seconds=ORDER_MAX_S)
+
+    async def start(self, node: Node) -> None:
+        """Start ``node`` again with the user's ``System.start``.
+
+        Raises:
+            ProcessFailed: The node did not come back.
+            UserCodeFailed: The method has a bug.
+        """
+        try:
+            await self._within(SETUP_MAX_S, self.system.start, node)
+        except Raised as error:
+            if error.is_mistake:
+                raise UserCodeFailed(f"--system: start(): {error}") from error
+            raise ProcessFailed(f"{node.name}: start(): {error}") from error
+
+    async def connect(self, node: Node, thread: UserThread) -> Client:
+        """Connect a new client with the user's code, in ``thread`` unless that code is async.
+
+        Raises:
+            Raised: ``System.connect`` raised, or returned something that is not a client.
+        """
+        method: Callable[..., Any] = self.system.connect
+        where = (node.host, node.port()) if self._is_earlier else (node,)
+        client = await self.run(method, *where, thread=thread)
+        if not (
+            callable(getattr(client, "call", None)) and callable(getattr(client, "close", None))
+        ):
+            problem = f"{client!r} is not a client: it needs the methods call() and close()"
+            raise Raised(TypeError(problem), defined_at(method))
+        return cast("Client", client)
+
+    async def unready(self, node: Node) -> str | None:
+        """Return why ``node`` does not serve yet; ``None`` if it does.
+
+        Raises:
+            UserCodeFailed: ``System.ready`` timed out or has a bug.
+        """
+        try:
+            answer = await self._answer(self.system.ready, node)
+        except _NotReached as error:
+            return str(error)
+        return None if answer is None or answer else f"ready() returned {answer!r}"
+
+    async def leader(self, nodes: Sequence[Node]) -> str | None:
+        """Return the name of the node that leads; ``None`` if there is none or nobody can tell."""
+        try:
+            answer = await self._answer(self.system.leader, self._asked_about(nodes))
+        except (UserCodeFailed, _NotReached):
+            return None
+        if isinstance(answer, Node):
+            return answer.name
+        return self._text_or_none("leader", answer)
+
+    async def unsettled(self, nodes: Sequence[Node]) -> str | None:
+        """Return why the system has not settled yet, or ``None`` if it has.
+
+        Raises:
+            UserCodeFailed: ``System.unsettled`` timed out, has a bug, or returned a wrong type.
+        """
+        try:
+            answer = await self._answer(self.system.unsettled, self._asked_about(nodes))
+        except _NotReached as error:
+            return str(error)
+        told = self._text_or_none("unsettled", answer)
+        if told is None and answer is not None:
+            raise UserCodeFailed(f"unsettled() returned {answer!r}, not a string or None")
+        return told
+
+    # --- running the user's code -----------------------------------------------
+
+    async def run(
+        self, function: Callable[..., Any], *arguments: object, thread: UserThread | None = None
+    ) -> Any:
+        """Run a function of the user's, async or plain, and return its result.
+
+        A plain function runs in ``thread``, or in a new thread if none is given.
+
+        Raises:
+            Raised: The function raised any exception.
+        """
+        assert self._loop is not None, "open comes first"
+        if inspect.iscoroutinefunction(function):
+            return await self._loop.run(function, *arguments)
+        own = thread or UserThread()
+        try:
+            answer = await own.run(function, *arguments)
+        finally:
+            if thread is None:
+                own.close()
+        return await self._loop.run(_awaited, answer) if inspect.isawaitable(answer) else answer
+
+    def ended(self, outcome: Outcome, mistake: str | None = None) -> None:
+        """Record how a call ended, to detect early that the user's client code is broken.
+
+        ``mistake`` is the error message if a bug in that code made the call raise an exception.
+        """
+        self.has_answered |= isinstance(outcome, Ok)
+        self._first.ended(mistake)
+        if (problem := self._first.problem()) is not None:
+            self.blame(problem)
+
+    def blame(self, problem: str) -> None:
+        """Record the first bug in the user's code, and pass it to the callback ``on_wrong``."""
+        if self.wrong is None:
+            self.wrong = f"--system: {problem}"
+            if self.on_wrong is not None:
+                self.on_wrong(self.wrong)
+
+    async def _within(self, seconds: float, function: Callable[..., Any], *given: object) -> Any:
+        """Run a function of the user's; raise ``Raised`` if it does not return in time."""
+        try:
+            async with asyncio.timeout(seconds):
+                return await self.run(function, *given)
+        except TimeoutError as error:
+            late = TimeoutError(f"the method did not return within {seconds:g} s")
+            raise Raised(late, defined_at(function)) from error
+
+    async def _must(self, method: Callable[..., Any], given: object, *, seconds: float) -> Any:
+        """Return ``method(given)``; if this user's method fails, raise ``UserCodeFailed``."""
+        try:
+            return await self._within(seconds, method, given)
+        except Raised as error:
+            raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
+
+    async def _answer(self, question: Callable[..., Any], about: object) -> Any:
+        """Return ``question(about)``, a call of a user's method, within ``QUESTION_MAX_S``.
+
+        Raises:
+            _NotReached: The method raised an error of the network or of its client library.
+            UserCodeFailed: The method timed out or has a bug. A bug is also kept in ``wrong``.
+        """
+        name = f"{question.__name__}()"
+        try:
+            async with asyncio.timeout(QUESTION_MAX_S):
+                return await self.run(question, about)
+        except TimeoutError as error:
+            late = f"{name} did not return within {QUESTION_MAX_S:g} s ({defined_at(question)})"
+            raise UserCodeFailed(late) from error
+        except Raised as error:
+            if not error.is_mistake:
+                raise _NotReached(error.said) from error
+            self.blame(f"{name}: {error}")
+            raise UserCodeFailed(f"{name}: {error}") from error
+
+    def _asked_about(self, nodes: Sequence[Node]) -> object:
+        return addresses_of(nodes) if self._is_earlier else nodes
+
+    def _text_or_none(self, method: str, answer: object) -> str | None:
+        """Return ``answer`` if it is a string or ``None``; otherwise blame the user's method."""
+        if answer is None or isinstance(answer, str):
+            return answer
+        self.blame(f"{method}() returned {answer!r}, neither a string nor None")
+        return None
+
+    async def _watch_blocking(self, loop: UserLoop) -> None:
+        where = await loop.blocked()
+        self.blame(f"your code blocks the event loop instead of awaiting: {where}")
+
+
+class _NotReached(Exception):
+    """The user's ``ready``, ``leader`` or ``unsettled`` failed because a node is unreachable."""
+
+
+async def _awaited(answer: Awaitable[Any]) -> Any:
+    return await answer

@@ -1,0 +1,216 @@
+"""Describe your own system under test: how to start a node, and how to connect a client to it.
+
+``System`` has an example; ``docs/your-own-system.md`` is a complete one.
+"""
+
+from __future__ import annotations
+
+import abc
+from collections.abc import Awaitable, Sequence
+from typing import Protocol, TypeAlias
+
+from hearsay.histories.call import Call, Outcome
+from hearsay.systems.interface.node import Node
+
+Refusal: TypeAlias = type[Exception] | str | int
+"""An exception class or an error code that means that a call certainly took no effect."""
+
+
+class Client(Protocol):
+    """A client of your system: it makes the calls of one process, one at a time.
+
+    Write a class with these two methods; it need not inherit from this one.  For example::
+
+        class StoreClient:
+            async def call(self, call: Call) -> Outcome:
+                match call:
+                    case Read(key=key):
+                        return Ok((await self.get(key),))
+                    case Write(key=key, value=value):
+                        await self.put(key, value)
+                        return Ok()
+                    case _:
+                        raise NotImplementedError(call)
+
+            async def close(self) -> None:
+                await self.connection.close()
+
+    Both may be a plain ``def``.  Each such client then has a thread of its own, in which it may
+    block: use that for drivers without ``await``, such as psycopg, PyMySQL and redis-py.
+    """
+
+    def call(self, call: Call) -> Outcome | Awaitable[Outcome]:
+        """Send ``call`` to the system and return its outcome.
+
+        Return ``Ok`` with the values that were read, or ``Failed`` only if the call certainly took
+        no effect and never will.  If that is unknown (the connection broke, say), raise any
+        exception: the outcome is then ``Indeterminate``.  ``System.refusals`` lists exceptions that
+        mean ``Failed``, so that you need not catch them.
+        """
+
+    def close(self) -> object: ...
+
+
+class System(abc.ABC):
+    """Your system under test.  Inherit from this class to say how nodes start and clients connect.
+
+    For example, in ``store.py``::
+
+        import asyncio
+        from hearsay import Client, Node, System
+
+        class Store(System):
+            def command(self, node: Node) -> list[str]:
+                return ["./server", "--port", str(node.port()), "--data", str(node.directory)]
+
+            async def connect(self, node: Node) -> Client:
+                return StoreClient(*await asyncio.open_connection(node.host, node.port()))
+
+        system = Store()
+
+    ``Client`` shows how to write a ``StoreClient``.  ``hearsay run --system store.py`` then starts
+    the nodes, puts a proxy on every link, makes calls through your clients, injects faults, and
+    checks the answers, as it does with its own cluster.
+
+    You must write ``connect``, and either ``command`` or (for nodes that are already running)
+    ``address``.  Each method may be an ``async def`` or a plain ``def``; a plain one runs in a
+    thread, and may block.
+
+    An attribute that your class declares with a type and a value is an option of your system::
+
+        class Store(System):
+            sync: bool = True
+
+    ``hearsay run --system store.py --set sync=no`` changes it before any method is called.
+
+    Attributes:
+        ports: The names of the ports that each node needs, such as ("client", "peer"); clients use
+            the first.  ``node.port("peer")`` returns a port's number.
+        user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
+        log_alarms: Regular expressions.  A run fails if a line of a node's log matches one of them.
+        refusals: Client errors that mean that a call certainly took no effect and never will, such
+            as a rolled-back transaction. Each is an exception class or an error code: "40001"
+            (PostgreSQL), 1213 (MySQL), "NOREPLICAS" (Redis).
+        files: Globs for the files that hold a node's durable data, relative to its directory:
+            ``("data/wal/*.log",)``.  ``--faults power,tear,flip-bit`` damages them.
+        messages_are_lines: True if each message between nodes is one line of text. Then ``--faults
+            weather`` can lose, repeat and delay single messages.
+        default_workload, default_nodes: The values that a run uses unless it names ``--workload``
+            or ``--nodes``; ``None`` stands for Hearsay's own default.
+    """
+
+    ports: Sequence[str] = ("client",)
+    user: str | None = None
+    log_alarms: Sequence[str] = ()
+    refusals: Sequence[Refusal] = ()
+    files: Sequence[str] = ()
+    messages_are_lines: bool = False
+    default_workload: str | None = None
+    default_nodes: int | None = None
+
+    @property
+    def promises(self) -> str:
+        """Return what your system promises; its runs are judged by this promise.
+
+        An attribute, ``promises = "..."``, does the same.  The promise is a condition for single
+        objects ("linearizable", "sequential" ...) or a consistency model for transactions
+        ("snapshot-isolation", "serializable" ...); "" stands for the strictest.  ``--condition``
+        and ``--consistency-model`` overrule it.
+        """
+        return ""
+
+    def command(self, node: Node) -> Sequence[str] | Awaitable[Sequence[str]]:
+        """Return the program that runs ``node``, and its arguments.
+
+        This method is called once for each node, so it may also prepare the node's directory
+        (``node.run`` helps). The program is started in that directory, is restarted after each
+        kill, and must stay in the foreground. Its output goes to ``server.log`` in its directory.
+
+        Hearsay kills it with SIGKILL, pauses it with SIGSTOP, and ends it with the run.  The same
+        happens to every process that it has started, in any session, but not to a service or
+        container that it only asks another program to start.
+        """
+        raise NotImplementedError
+
+    def address(self, node: Node) -> str | Awaitable[str]:
+        """Return the "host:port" of a node that is already running; implement this or ``command``.
+
+        Clients reach the node through a proxy, so that their links can be broken. Such a node keeps
+        its data between runs, so Hearsay puts ``node.prefix`` before every key to keep runs apart.
+        """
+        raise NotImplementedError
+
+    @abc.abstractmethod
+    def connect(self, node: Node) -> Client | Awaitable[Client]:
+        """Return a new client of ``node``, connected to ``node.host`` and ``node.port()``.
+
+        That address belongs to a proxy in front of the node.  If this method raises an error of
+        your client library or of the network, nothing was sent, and the call that needed the client
+        has failed.  A call that takes longer than ``--timeout``, connecting included, is
+        indeterminate; but connecting then goes on for up to 15 s, and later calls use the client.
+        """
+
+    def ready(self, node: Node) -> object:
+        """Check that ``node`` serves; if not, raise any error of your driver or return ``False``.
+
+        Hearsay asks repeatedly until every node is ready, before the run begins and after all
+        faults are healed.  Unless you override it, a node is ready when its first port accepts
+        connections.
+        """
+        del node
+        return True
+
+    def setup(self, nodes: Sequence[Node]) -> object:
+        """Prepare the system once, when all nodes are ready: create tables, form the cluster."""
+        del nodes
+        return None
+
+    def teardown(self, nodes: Sequence[Node]) -> object:
+        """Clean up after the run, while the nodes still run."""
+        del nodes
+        return None
+
+    def leader(self, nodes: Sequence[Node]) -> Node | str | Awaitable[Node | str | None] | None:
+        """Return the node that leads, or its name; ``None`` if there is none.
+
+        Override this if your system has leaders, so that faults can aim at them and clients can
+        follow them (``--option clients=leader``).
+        """
+        del nodes
+        return None
+
+    def unsettled(self, nodes: Sequence[Node]) -> str | Awaitable[str | None] | None:
+        """Return a text that says why the system has not settled yet, or ``None`` if it has.
+
+        Hearsay asks this repeatedly before the run and when all faults are healed, and makes the
+        final reads once the system has settled.  By default, it has settled when every node is
+        ready.
+        """
+        del nodes
+        return None
+
+    def start(self, node: Node) -> object:
+        """Start ``node`` again after ``kill``.
+
+        Override ``start``, ``kill``, ``pause`` and ``resume`` if Hearsay cannot control the nodes
+        itself: ``subprocess.run(["docker", "kill", ...])`` is enough.  Without them, a system that
+        runs elsewhere supports only link faults.
+        """
+        raise NotImplementedError
+
+    def kill(self, node: Node) -> object:
+        """End ``node`` immediately, as a crash does."""
+        raise NotImplementedError
+
+    def pause(self, node: Node) -> object:
+        """Suspend ``node``, as SIGSTOP does, until ``resume`` is called."""
+        raise NotImplementedError
+
+    def resume(self, node: Node) -> object:
+        """Let ``node`` run again after ``pause``."""
+        raise NotImplementedError
+
+
+def overrides(system: System, method: str) -> bool:
+    """Return whether the class of ``system`` overrides this method of ``System``."""
+    return getattr(type(system), method) is not getattr(System, method)

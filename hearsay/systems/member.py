@@ -1,0 +1,80 @@
+"""Start, end and pause one node of a user's system, wherever it runs."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.interface.node import Node
+from hearsay.systems.interface.system import overrides
+from hearsay.systems.user_code import UserCodeFailed
+
+
+class Member:
+    """One node: either a child process of Hearsay, or controlled through the user's methods."""
+
+    def __init__(self, theirs: GuardedSystem, node: Node, process: ChildProcess | None) -> None:
+        """Represent ``node``; ``process`` is ``None`` if Hearsay does not run the node itself."""
+        self.node: Final = node
+        self.process: Final = process
+        self._theirs = theirs
+        self._is_down = False
+        self._is_paused = False
+
+    @property
+    def running(self) -> bool:
+        return not self._is_down if self.process is None else self.process.running
+
+    async def start(self) -> None:
+        """Start the node unless it runs; raise ``ProcessFailed`` if it does not start."""
+        if self.process is not None:
+            await self.process.start()
+        elif self._is_down:
+            await self._theirs.start(self.node)
+        self._is_down = False
+
+    async def kill(self) -> None:
+        """Kill the node; raise ``OutOfControl`` or ``UserCodeFailed`` if that fails."""
+        if overrides(self._theirs.system, "kill") and self.running:
+            if self.process is not None:
+                self.process.may_end()
+            await self._theirs.order(self._theirs.system.kill, self.node)
+        if self.process is not None:
+            await self.process.kill()
+        self._is_down = True
+        self._is_paused = False
+
+    async def terminate(self) -> None:
+        """Ask the node's process to exit; do nothing if Hearsay did not start it."""
+        if self.process is not None:
+            await self.process.terminate()
+
+    async def pause(self) -> None:
+        """Suspend the node; raise ``ProcessFailed`` or ``UserCodeFailed`` if that fails."""
+        if not self.running:
+            raise ProcessFailed(f"{self.node.name} is not running")
+        self._is_paused = True
+        if overrides(self._theirs.system, "pause"):
+            await self._theirs.order(self._theirs.system.pause, self.node)
+        elif self.process is not None:
+            await self.process.pause()
+
+    async def resume(self) -> None:
+        """Let the node run again; do nothing if it is not paused."""
+        if not self._is_paused:
+            return
+        self._is_paused = False
+        if overrides(self._theirs.system, "resume"):
+            await self._theirs.order(self._theirs.system.resume, self.node)
+        elif self.process is not None and self.process.running:
+            self.process.resume()
+
+    async def release(self) -> None:
+        """Try to leave the node running, even after a run that ended before it could heal."""
+        with suppress(UserCodeFailed, ProcessFailed):  # The run has a result or an error already.
+            await self.resume()
+            if self.process is None:
+                await self.start()

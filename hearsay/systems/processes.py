@@ -1,0 +1,552 @@
+"""Run a user's own system, or reach it where it already runs, with a proxy on every link."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import pwd
+import random
+import shutil
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, Self, assert_never
+
+import msgspec
+
+from hearsay.errors import BadInput
+from hearsay.histories.cluster.event import Wait
+from hearsay.histories.op import ProcessId
+from hearsay.nemesis.errors import UnsupportedFault
+from hearsay.nemesis.proxy.control import ProxyLayer
+from hearsay.nemesis.proxy.listener import OUT_OF_RESOURCES
+from hearsay.system_under_test.conditions import Condition, Weather
+from hearsay.system_under_test.control import CLIENTS, Evidence, Link
+from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
+from hearsay.system_under_test.names import NodeId
+from hearsay.system_under_test.processes.background import in_background
+from hearsay.system_under_test.processes.child import START_TIMEOUT_S, ChildProcess, Death, describe
+from hearsay.system_under_test.processes.errors import NotReady, OutOfControl, ProcessFailed
+from hearsay.system_under_test.processes.openers import Openers
+from hearsay.system_under_test.processes.owner import seeing_files_as
+from hearsay.systems.base import DeathWatch, all_of
+from hearsay.systems.bypasses import Bypasses
+from hearsay.systems.client import Connections, RoutedClient
+from hearsay.systems.faults.damage import Damaged
+from hearsay.systems.faults.fake_time import who_is_deaf
+from hearsay.systems.faults.named_files import OUTPUT
+from hearsay.systems.faults.syncs import LIBRARY
+from hearsay.systems.guarded import GuardedSystem
+from hearsay.systems.interface.node import LOOPBACK, Node
+from hearsay.systems.interface.system import System, overrides
+from hearsay.systems.launcher import CANNOT
+from hearsay.systems.links import Proxied
+from hearsay.systems.log_alarms import LogWatch
+from hearsay.systems.member import Member
+from hearsay.systems.user_code import UserCodeFailed, logging_to
+from hearsay.wall_clock import deadline_after, pause
+from hearsay.workloads.client_options import Contact
+
+LAUNCHER: Final = "hearsay.systems.launcher"
+POLL_INTERVAL_S: Final = 0.1
+LOOK_INTERVAL_S: Final = 0.25
+"""The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
+
+CONNECT_MAX_S: Final = 2.0
+SILENCE_MAX_S: Final = 5.0
+"""Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
+
+READY_MAX_S: Final = 60.0
+"""The time, in seconds, that a node may take from accepting connections to being ready."""
+
+RECOVERY_MAX_S: Final = 10.0
+"""The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
+
+
+class OwnSystem(Proxied, Damaged):
+    """A user's system, with the means to inject faults into its nodes and links."""
+
+    def __init__(
+        self,
+        system: System,
+        nodes: int,
+        directory: Path,
+        rng: random.Random,
+        *,
+        contact: Contact = Contact.PINNED,
+        workload: str = "",
+        recorder: Path | None = None,
+    ) -> None:
+        """Reserve ports and make proxies, without starting anything.
+
+        Args:
+            system: The user's description of the system.
+            nodes: The number of nodes.
+            directory: Gets one directory for each node.
+            rng: Makes the random choices of link delays and file damage.
+            contact: The policy by which clients choose a node: pinned, roaming, or the leader.
+            workload: The name of the run's workload, for the user's code.
+            recorder: The path of the preloaded library that records syncs and simulates full disks;
+                ``None`` if no planned fault needs it.
+
+        Raises:
+            BadInput: Clients must follow the leader, but the system cannot name its leader.
+        """
+        if contact is Contact.LEADER and not overrides(system, "leader"):
+            raise BadInput(
+                f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
+            )
+        self.nodes: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
+        super().__init__(self.nodes, directory, system.files, rng, recorder)
+        self.on_death: DeathWatch | None = None
+        self.on_alarm: Callable[[str, str, str], None] | None = None
+        self.theirs: Final = GuardedSystem(system)
+        self._directory = directory
+        self._contact = contact
+        self._workload = workload
+        self._services = tuple(system.ports)
+        self._hides_calls = "this fault hits single RPCs, but proxies cannot parse your protocol"
+        logs: dict[str, Path] = {node: directory / node / OUTPUT for node in self.nodes}
+        self._logs = LogWatch(logs, system.log_alarms, may_lack_room=recorder is not None)
+        self._members: dict[NodeId, Member] = {}
+        self._serving: set[str] = set()
+        self._bypasses = Bypasses(self._first_processes)
+        self._unfinished: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
+        """The connections that closed clients were still making, by their contact node."""
+        self._leader: NodeId | None = None
+        self._watching: list[asyncio.Task[None]] = []
+        self._logging = ExitStack()
+        self._is_set_up = False
+        self._early_death: Death | None = None
+        self._ports = {
+            node: {service: ReservedPort() for service in self._services} for node in self.nodes
+        }
+        try:
+            self._proxies = ProxyLayer(
+                self.nodes,
+                rng,
+                services=self._services,
+                opener=Openers(self._first_processes),
+                has_lines=system.messages_are_lines,
+            )
+        except BaseException:
+            self._release_ports()
+            raise
+
+    async def __aenter__(self) -> Self:
+        try:
+            self._logging.enter_context(logging_to(self._directory / "drivers.log"))
+            self.theirs.open()
+            await all_of(map(self._describe, self.nodes))
+            await self.start(*self.nodes)
+            await all_of(self._await(node, self._unready, READY_MAX_S) for node in self.nodes)
+            self._is_set_up = True
+            await self.theirs.setup(self._direct)
+            for files in self._files.values():
+                files.begin()
+            self._watch(self._look_at_logs)
+            self._watch(self._bypasses.look)
+            if self._contact is Contact.LEADER:
+                self._watch(self._follow_leader)
+        except BaseException:  # Even if cancelled: no process may outlive a failed start.
+            await self.__aexit__()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        for task in self._watching:
+            task.cancel()
+        left = itertools.chain.from_iterable(self._unfinished.values())
+        await all_of(client.close() for connections in left for client in connections.values())
+        if self._is_set_up:
+            await all_of(member.release() for member in self._members.values())
+            await self.theirs.teardown(self._direct)
+        try:
+            await all_of(member.terminate() for member in self._members.values())
+        finally:
+            await self.theirs.close()
+            self._logging.close()
+            self._proxies.close()
+            self._release_ports()
+
+    def _release_ports(self) -> None:
+        for port in itertools.chain.from_iterable(each.values() for each in self._ports.values()):
+            port.close()
+
+    def cannot_suffer(self, condition: Condition) -> str | None:
+        if isinstance(condition, Weather) and self.theirs.system.messages_are_lines:
+            return None
+        return super().cannot_suffer(condition)
+
+    async def impose(self, links: Collection[Link], condition: Condition) -> None:
+        await super().impose(links, condition)
+        self._bypasses.begin(links, condition)
+
+    async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
+        bypassed = await self._bypasses.end(links, condition)
+        did = await super().lift(links, condition)
+        return bypassed or did
+
+    def client(self, process: ProcessId, contact: int) -> RoutedClient:
+        """Return a client that reaches the nodes through their proxies.
+
+        By default it sends all calls to node number ``contact``. With ``clients=roaming`` it asks
+        all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
+        """
+        del process
+        nodes: dict[str, Node] = {node: self._seen(node) for node in self.nodes}
+        return RoutedClient(
+            self.theirs, nodes, self._serving, self._choice(contact), self._unfinished[contact]
+        )
+
+    def _choice(self, contact: int) -> Callable[[], str]:
+        """Return a function that names the node for the next call of a client."""
+        match self._contact:
+            case Contact.PINNED:
+                return lambda: self.nodes[contact]
+            case Contact.ROAMING:
+                turns = itertools.cycle((*self.nodes[contact:], *self.nodes[:contact]))
+                return lambda: next(turns)
+            case Contact.LEADER:
+                return lambda: self._leader or self.nodes[contact]
+            case _:
+                assert_never(self._contact)
+
+    async def leader(self) -> NodeId | None:
+        named = await self.theirs.leader(self._direct)
+        if named and named not in self.nodes:
+            self.theirs.blame(f"leader() returned {named!r}; the nodes are {', '.join(self.nodes)}")
+        return NodeId(named) if named in self.nodes else None
+
+    # --- processes -------------------------------------------------------------
+
+    async def kill(self, node: NodeId) -> None:
+        await self._members[node].kill()
+        self._serving.discard(node)
+        await self._require_silence(node)
+
+    async def terminate(self, node: NodeId) -> None:
+        await self._members[node].terminate()
+        self._serving.discard(node)
+        await self._require_silence(node)
+
+    async def _require_silence(self, node: NodeId) -> None:
+        """Wait until nothing listens on the port of a node that was killed.
+
+        Raises:
+            OutOfControl: The port stays open, so the kill has not really ended the node.
+        """
+        over = deadline_after(SILENCE_MAX_S)
+        while await self._unconnected(node) is None:
+            if over():
+                at = self._members[node].node
+                must = (
+                    "System.kill must really end the node"
+                    if overrides(self.theirs.system, "kill")
+                    else "System.command must run the node itself, and not ask a service or a"
+                    " container to start it"
+                )
+                raise OutOfControl(
+                    f"{node} was killed, but something still listens on {at.host}:{at.port()};"
+                    f" {must}"
+                )
+            await pause(POLL_INTERVAL_S)
+
+    async def start(self, *nodes: NodeId) -> None:
+        """Start the nodes that are down.  If a one-node system restarts, wait until it is ready.
+
+        Without that wait, the next fault might hit a system that does not serve yet, and test
+        nothing. A larger cluster is not waited for: another fault may keep it from becoming ready.
+
+        Raises:
+            ProcessFailed: A node does not start.
+            UnsupportedFault: A node did not load the LD_PRELOAD library that a fault needs.
+        """
+        await all_of(map(self._start, nodes))
+        if self._is_set_up and len(self.nodes) == 1:
+            over = deadline_after(RECOVERY_MAX_S)
+            while self._runs(self.nodes[0]) and await self._unready(self.nodes[0]) and not over():
+                await pause(POLL_INTERVAL_S)
+        if self._recorder is not None:
+            await self._require_library(nodes, LIBRARY, "cannot inject disk faults into {}")
+
+    async def _require_library(self, nodes: Iterable[NodeId], library: str, problem: str) -> None:
+        """Raise ``UnsupportedFault`` if LD_PRELOAD failed to load ``library`` into any node.
+
+        The error's message begins with ``problem``, in which "{}" stands for the node.
+        """
+        for node in nodes:
+            process = self._members[node].process
+            assert process is not None, "preloading needs a node that Hearsay itself started"
+            if (deaf := await asyncio.to_thread(who_is_deaf, process.pid, library)) is not None:
+                raise UnsupportedFault(f"{problem.format(node)}: {deaf}")
+
+    async def _start(self, node: NodeId) -> None:
+        member = self._members[node]
+        at = member.node
+        if self._files[node].damaged and not member.running:
+            if await self._start_or_mend(node):
+                return
+            self._logs.skip(node)  # The node may log why it refused to start; raise no alarm.
+        try:
+            await self._launch(node)
+        except ProcessFailed as failure:
+            problem, *lines = str(failure).splitlines()
+            _require_launched(node, lines)
+            if isinstance(failure, NotReady) and member.process is not None:
+                problem = f"{problem}: nothing listens on {at.host}:{at.port()}"
+            if self.on_death is not None and not self._lacks_room(node):
+                self.on_death(node, f"did not start again: {problem}", tuple(lines))
+            raise self._failure(node, problem, lines) from failure
+
+    def _failure(self, node: str, problem: str, lines: Sequence[str]) -> ProcessFailed:
+        """Return the error for a node that did not start; ``lines`` is its latest output."""
+        if any("already in use" in line for line in lines):
+            problem += " (a node must listen on node.port(), and set SO_REUSEADDR)"
+        if (log := self._directory / node / OUTPUT).exists():
+            problem += f"; see {log}"
+        return ProcessFailed("\n".join((problem, *lines)))
+
+    def _require_no_early_death(self) -> None:
+        """Raise ``ProcessFailed`` if a node started but then died before the run began."""
+        if (death := self._early_death) is not None:
+            problem = f"{death.name} {describe(death.status)} before the run began"
+            raise self._failure(death.name, problem, death.last_log_lines)
+
+    async def _launch(self, node: NodeId) -> None:
+        member = self._members[node]
+        await member.start()
+        if member.process is None:
+            await self._await(node, self._unconnected, START_TIMEOUT_S)
+        self._serving.add(node)
+
+    async def pause(self, node: NodeId) -> None:
+        await self._members[node].pause()
+        self._proxies.expect_silence(node)
+
+    async def resume(self, node: NodeId) -> bool | None:
+        silent = self._proxies.was_silent(node)
+        await self._members[node].resume()
+        return silent
+
+    def _runs(self, node: NodeId) -> bool:
+        return self._members[node].running
+
+    # --- being ready -----------------------------------------------------------
+
+    async def unreachable(self) -> str | None:
+        try:
+            return await self._obstacle()
+        except UserCodeFailed as error:
+            return str(error)
+
+    async def _obstacle(self) -> str | None:
+        """Return why the system has not settled yet, or ``None`` if it has.
+
+        Raises:
+            UserCodeFailed: ``System.unsettled`` timed out or has a bug.
+        """
+        for node in self.nodes:
+            if (problem := await self._unready(node)) is not None:
+                return f"{node}: {problem}"
+        return await self.theirs.unsettled(self._direct)
+
+    async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+        over = deadline_after(seconds)
+        while True:
+            untold: str | None = None
+            try:
+                problem = await self._obstacle()
+            except UserCodeFailed as error:
+                problem = untold = str(error)
+            self._require_no_early_death()
+            self._report_alarms()
+            if problem is None:
+                return True, "every node serves", ()
+            if over() or self.theirs.wrong is not None:
+                if untold is not None:  # The user's code failed, so the system is not to blame.
+                    self.theirs.blame(untold)
+                return False, problem, ()
+            await pause(POLL_INTERVAL_S)
+
+    async def _await(
+        self, node: NodeId, obstacle: Callable[[NodeId], Awaitable[str | None]], seconds: float
+    ) -> None:
+        """Wait for ``obstacle(node)`` to be ``None``; raise ``NotReady`` after ``seconds``."""
+        over = deadline_after(seconds)
+        while (problem := await obstacle(node)) is not None:
+            self._require_no_early_death()
+            self.theirs.check()
+            if over():
+                log = self._directory / node / OUTPUT
+                where = f"; see {log}" if log.exists() else ""
+                raise NotReady(f"{node} was not ready within {seconds:g} s: {problem}{where}")
+            await pause(POLL_INTERVAL_S)
+
+    async def _unready(self, node: NodeId) -> str | None:
+        if (problem := await self._unconnected(node)) is not None:
+            return problem
+        try:
+            return await self.theirs.unready(self._members[node].node)
+        except UserCodeFailed as error:  # ready() timed out, or has a bug that was reported.
+            return str(error)
+
+    async def _unconnected(self, node: NodeId) -> str | None:
+        """Return why a direct connection to the first port of ``node`` fails, or ``None``."""
+        at = self._members[node].node
+        try:
+            async with asyncio.timeout(CONNECT_MAX_S):
+                _, writer = await asyncio.open_connection(at.host, at.port())
+        except OSError as error:
+            if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
+                raise
+            why = f": {error}" if str(error) else ""
+            return f"nothing listens on {at.host}:{at.port()}{why}"
+        writer.close()
+        return None
+
+    # --- watching --------------------------------------------------------------
+
+    def _watch(self, look: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Call ``look`` again and again, as long as the nodes run."""
+
+        async def watch() -> None:
+            while True:
+                await look()
+                await pause(LOOK_INTERVAL_S)
+
+        self._watching.append(in_background(watch()))
+
+    async def _follow_leader(self) -> None:
+        self._leader = await self.leader() or self._leader
+
+    async def _look_at_logs(self) -> None:
+        self._report_alarms()
+
+    def _report_alarms(self) -> None:
+        if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
+            for alarm in self._logs.look(later=self._refusals):
+                self.on_alarm(alarm.node, alarm.line, alarm.pattern)
+
+    # --- nodes as the user's code sees them ------------------------------------
+
+    @property
+    def _direct(self) -> tuple[Node, ...]:
+        """Return all nodes with the ports on which they listen, bypassing the proxies."""
+        return tuple(self._members[node].node for node in self.nodes)
+
+    def _seen(self, node: NodeId) -> Node:
+        """Return ``node`` as clients see it: with the host and ports of its proxies."""
+        ports = {
+            service: self._proxies.address(CLIENTS, node, service)[1] for service in self._services
+        }
+        return replace(self._members[node].node, host=LOOPBACK, ports=ports)
+
+    def _planned(self, node: NodeId) -> Node:
+        """Build the user's ``Node`` object for this node ID, with the ports reserved for it."""
+        ports = {
+            service: int(port.address.rpartition(":")[2])
+            for service, port in self._ports[node].items()
+        }
+        members: dict[str, Mapping[str, str]] = {
+            member: {service: self._shared(member, service) for service in self._services}
+            for member in self.nodes
+        }
+        peers: dict[str, str] = {
+            peer: self._route(node, peer) for peer in self.nodes if peer != node
+        }
+        return Node(
+            name=node,
+            ports=ports,
+            directory=(self._directory / node).resolve(),
+            members=members,
+            peers=peers,
+            user=self.theirs.system.user if os.geteuid() == 0 else None,
+            workload=self._workload,
+        )
+
+    def _shared(self, node: str, service: str) -> str:
+        host, port = self._proxies.shared_address(node, service)
+        return f"{host}:{port}"
+
+    async def _describe(self, name: NodeId) -> None:
+        """Ask the user's ``System`` how to run or reach a node; store that as a ``Member``."""
+        node = self._planned(name)
+        node.directory.mkdir(parents=True)
+        process = None
+        if overrides(self.theirs.system, "command"):
+            if node.user is not None:
+                _hand_over(node.directory, node.user)
+            process = self._process(node, await self.theirs.command(node))
+        else:
+            host, port = await self.theirs.address(node)
+            prefix = f"{self._directory.parent.name}-"
+            node = replace(node, host=host, ports={self._services[0]: port}, prefix=prefix)
+        self._members[name] = Member(self.theirs, node, process)
+        # The proxies lead to these ports even while the node is down.  A node that starts may look
+        # for itself at its advertised address at once, long before we see that it listens.
+        for service, port in node.ports.items():
+            self._proxies.retarget(name, node.host, port, service)
+
+    def _process(self, node: Node, command: list[str]) -> ChildProcess:
+        options = {
+            "listens": f"{node.host}:{node.port()}",
+            "directory": str(node.directory),
+            "command": msgspec.json.encode(command).decode(),
+            "environment": msgspec.json.encode(self._environment(node)).decode(),
+            **({} if node.user is None else {"user": node.user}),
+        }
+        arguments = [word for name, value in options.items() for word in (f"--{name}", value)]
+        return ChildProcess(node.name, LAUNCHER, arguments, node.directory / OUTPUT, self._died)
+
+    def _environment(self, node: Node) -> Mapping[str, str]:
+        """Return the environment variables that a node gets in addition to the inherited ones."""
+        return self._preloading(NodeId(node.name), node.directory)
+
+    def _first_processes(self) -> Mapping[str, int]:
+        """Map each running node that Hearsay started to the ID of its top-level process."""
+        return {
+            name: member.process.pid
+            for name, member in self._members.items()
+            if member.process is not None and member.process.running
+        }
+
+    def _died(self, death: Death) -> None:
+        self._serving.discard(death.name)
+        _require_launched(death.name, death.last_log_lines)
+        if self._has_refused(death):
+            return
+        if self.on_death is None:
+            self._early_death = self._early_death or death
+        else:
+            damaged = " (its files are damaged)" * self._files[NodeId(death.name)].damaged
+            self.on_death(death.name, describe(death.status) + damaged, death.last_log_lines)
+
+
+def _require_launched(node: str, lines: Sequence[str]) -> None:
+    """Raise ``OutOfControl`` if the last log lines of a node blame its end on our launcher."""
+    for line in lines:
+        if CANNOT in line:
+            raise OutOfControl(f"cannot run {node}:{line.partition(CANNOT)[2]}")
+
+
+def _hand_over(directory: Path, user: str) -> None:
+    """Make ``user`` the owner of ``directory``.
+
+    Raises:
+        BadInput: There is no such user, or the user cannot access a directory above it.
+    """
+    try:
+        account = pwd.getpwnam(user)
+        shutil.chown(directory, account.pw_uid, account.pw_gid)
+        with seeing_files_as(account.pw_uid, account.pw_gid):
+            list(directory.iterdir())
+    except KeyError:
+        raise BadInput(f"--system: System.user is {user!r}, but there is no such user") from None
+    except PermissionError as error:
+        raise BadInput(
+            f"--store: the user {user!r}, who runs the nodes, cannot access {directory}; choose a"
+            " directory that every user can access, such as /tmp/runs"
+        ) from error

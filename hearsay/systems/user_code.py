@@ -1,0 +1,312 @@
+"""Run code that users wrote, which may raise anything, hang, or block its thread.
+
+Functions run in threads of their own (``in_time``, ``UserThread``), coroutines in an event loop of
+their own (``UserLoop``).  A thread that blocks forever is abandoned, and ends with the process.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import logging
+import queue
+import sys
+import sysconfig
+import threading
+import traceback
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from types import CodeType
+from typing import Final, Generic, TypeVar
+
+from hearsay.errors import BadInput
+from hearsay.wall_clock import pause
+
+Answer = TypeVar("Answer")
+
+BLOCKED_MAX_S: Final = 5.0
+"""User code that blocks its event loop for this many seconds is reported as a bug."""
+
+BEAT_INTERVAL_S: Final = 0.5
+ENDING_MAX_S: Final = 1.0
+
+MISTAKES: Final = (
+    *(TypeError, AttributeError, NameError, ImportError, SyntaxError, AssertionError),
+    *(NotImplementedError, RecursionError, LookupError, ArithmeticError, ValueError),
+)
+"""Exception types that indicate a bug in the user's code rather than a failure of the system.
+
+Errors that do not derive from ``Exception``, such as ``SystemExit``, count as well.
+"""
+
+_NOT_THEIRS: Final = (
+    str(Path(__file__).parents[1]),
+    *(str(Path(sysconfig.get_path(name)).resolve()) for name in ("stdlib", "purelib", "platlib")),
+)
+"""Directories of code that the user did not write: Hearsay, Python and installed packages."""
+
+BUNDLED: Final = Path(__file__).parent / "bundled"
+"""The directory of the bundled systems.  Error messages treat its files as user code."""
+
+
+class UserCodeFailed(BadInput):
+    """The user's code has a bug that affects the whole run; the message says where and what."""
+
+
+class Raised(Exception):
+    """Wraps an exception (``__cause__``) from the user's code, and says where it was raised.
+
+    Attributes:
+        said: The message without the location: the exception's type and text.
+        is_mistake: True if this is a bug in the user's code, not a failure of the system.
+    """
+
+    def __init__(self, error: BaseException, place: str | None) -> None:
+        text = ": ".join(line.strip() for line in str(error).splitlines())
+        self.said: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
+        super().__init__(f"{self.said} ({place})" if place else self.said)
+        self.__cause__ = error
+        if isinstance(error, Exception):
+            # Library errors and decoding errors may come from a bad answer, not from a user's bug.
+            is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
+            self.is_mistake = is_plain and isinstance(error, MISTAKES)
+        else:
+            self.is_mistake = not isinstance(error, asyncio.CancelledError)
+
+
+def in_time(function: Callable[..., Answer], *arguments: object, seconds: float) -> Answer:
+    """Call ``function`` in a thread of its own and return its answer.
+
+    Raises:
+        Raised: The function raised any exception, or did not return within ``seconds``.
+    """
+    answers: list[Answer | Raised] = []
+
+    def work() -> None:
+        try:
+            answers.append(function(*arguments))
+        except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
+            answers.append(_raised(error, function))
+
+    thread = threading.Thread(target=work, name="user code", daemon=True)
+    thread.start()
+    thread.join(seconds)
+    if not answers:
+        late = TimeoutError(f"the function did not return within {seconds:g} s")
+        raise Raised(late, blocked_at(thread) or defined_at(function))
+    if isinstance(answers[0], Raised):
+        raise answers[0]
+    return answers[0]
+
+
+class UserThread:
+    """A worker thread that runs blocking functions in order, such as a non-async client's calls.
+
+    The thread starts when the first function is submitted.
+    """
+
+    def __init__(self) -> None:
+        self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._thread: threading.Thread | None = None
+
+    async def run(self, function: Callable[..., Answer], *arguments: object) -> Answer:
+        """Call ``function`` in the thread and return its answer.
+
+        If the caller is cancelled, ``function`` is called nevertheless, and nobody waits for it.
+
+        Raises:
+            Raised: The function raised any exception.
+        """
+        loop = asyncio.get_running_loop()
+        awaited: asyncio.Future[_Answered[Answer] | Raised] = loop.create_future()
+
+        def tell(answer: _Answered[Answer] | Raised) -> None:
+            if not awaited.done():
+                awaited.set_result(answer)
+
+        def work() -> None:
+            try:
+                answer: _Answered[Answer] | Raised = _Answered(function(*arguments))
+            except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
+                answer = _raised(error, function)
+            with suppress(RuntimeError):  # The run is over, and so is its event loop.
+                loop.call_soon_threadsafe(tell, answer)
+
+        self._work.put(work)
+        if self._thread is None:
+            self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
+            self._thread.start()
+        answer = await awaited
+        if isinstance(answer, Raised):
+            raise answer
+        return answer.value
+
+    def close(self) -> None:
+        """Let the thread end once its queued functions have run."""
+        self._work.put(None)
+
+    def _serve(self) -> None:
+        while (work := self._work.get()) is not None:
+            work()
+
+
+class UserLoop:
+    """An event loop in its own thread, for user coroutines that may block it or raise anything."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
+        self._is_over = False
+        self._tasks: set[asyncio.Task[object]] = set()
+        """The unfinished tasks.  The loop itself refers to them only weakly; see ``_end_all``."""
+        self._thread.start()
+
+    async def run(self, function: Callable[..., Awaitable[Answer]], *arguments: object) -> Answer:
+        """Run ``function`` in the loop and return its result.
+
+        If the caller is cancelled, ``function`` is cancelled too, and nobody waits for its end.
+
+        Raises:
+            Raised: The function raised any exception.
+        """
+        future = asyncio.run_coroutine_threadsafe(self._caught(function, arguments), self._loop)
+        answer = await asyncio.wrap_future(future)
+        if isinstance(answer, Raised):
+            raise answer
+        return answer.value
+
+    async def blocked(self) -> str:
+        """Wait until user code blocks this loop for ``BLOCKED_MAX_S``; return where it is stuck."""
+        while True:
+            beat = asyncio.run_coroutine_threadsafe(_nothing(), self._loop)
+            try:
+                async with asyncio.timeout(BLOCKED_MAX_S):
+                    await asyncio.wrap_future(beat)
+            except TimeoutError:
+                # If the thread is not in the user's code, the whole machine was stalled.
+                if (where := blocked_at(self._thread)) is not None:
+                    return where
+            await pause(BEAT_INTERVAL_S)
+
+    async def close(self) -> str | None:
+        """Cancel what still runs, and end the thread.
+
+        Returns:
+            ``None`` if the thread has ended. If it is stuck in the user's code, it is left running,
+            and the result names the file and line at which it is stuck.
+        """
+        self._is_over = True
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        await asyncio.to_thread(self._thread.join, 2 * ENDING_MAX_S)
+        return blocked_at(self._thread)
+
+    async def _caught(
+        self, function: Callable[..., Awaitable[Answer]], arguments: Iterable[object]
+    ) -> _Answered[Answer] | Raised:
+        task = asyncio.current_task()
+        assert task is not None
+        self._tasks.add(task)
+        try:
+            return _Answered(await function(*arguments))
+        except BaseException as error:  # noqa: BLE001  SystemExit would end the loop.
+            return _raised(error, function)
+        finally:
+            self._tasks.discard(task)
+
+    def _serve(self) -> None:
+        while not self._is_over:
+            self._try(self._loop.run_forever)
+        self._try(lambda: self._loop.run_until_complete(_end_all()))
+        self._loop.close()
+
+    def _try(self, work: Callable[[], object]) -> None:
+        try:
+            work()
+        except BaseException as error:  # noqa: BLE001  A user's task may raise SystemExit.
+            traceback.print_exception(error)
+
+
+class _Answered(Generic[Answer]):
+    def __init__(self, value: Answer) -> None:
+        self.value = value
+
+
+async def _nothing() -> None: ...
+
+
+async def _end_all() -> None:
+    """Cancel all other tasks, and give them a moment to end."""
+    # Their errors need no report: whoever awaited them has already seen them.
+    asyncio.get_running_loop().set_exception_handler(lambda *_: None)
+    tasks = asyncio.all_tasks() - {asyncio.current_task()}
+    for task in tasks:
+        task.cancel()
+    if tasks:
+        await asyncio.wait(tasks, timeout=ENDING_MAX_S)
+    # Python throws GeneratorExit into a coroutine that it frees, even while it shuts down.  One
+    # that has swallowed its cancellation swallows that, too, and then spins in whichever thread
+    # freed it.  So it must never be freed.
+    for task in asyncio.all_tasks() - {asyncio.current_task()}:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(task))
+
+
+@contextmanager
+def logging_to(file: Path) -> Iterator[None]:
+    """Send database drivers' logs to ``file``, not the console, unless logging is configured.
+
+    Some drivers warn of every broken connection, so their lines would bury those of the run.
+    """
+    console, handler = logging.lastResort, logging.FileHandler(file, encoding="utf-8", delay=True)
+
+    def is_theirs(record: logging.LogRecord) -> bool:
+        # Messages from asyncio stay on the console: they may report a bug in the harness.
+        if record.name == "asyncio" and console is not None:
+            console.handle(record)
+        return record.name != "asyncio"
+
+    handler.addFilter(is_theirs)
+    handler.setFormatter(logging.Formatter("%(asctime)s %(name)s: %(message)s"))
+    logging.lastResort = handler
+    try:
+        yield
+    finally:
+        logging.lastResort = console
+        handler.close()
+
+
+def blocked_at(thread: threading.Thread) -> str | None:
+    """Return the location of the user code that ``thread`` is executing, or ``None``."""
+    frame = sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  There is no other way.
+    calls: list[tuple[CodeType, int]] = []
+    while frame is not None:
+        calls.append((frame.f_code, frame.f_lineno))
+        frame = frame.f_back
+    return _innermost(reversed(calls))
+
+
+def defined_at(function: Callable[..., object]) -> str | None:
+    """Return the location where ``function`` is defined, or ``None`` if it is not user code."""
+    code = getattr(function, "__code__", None)
+    return None if code is None else _innermost([(code, code.co_firstlineno)])
+
+
+def _raised(error: BaseException, function: Callable[..., object]) -> Raised:
+    if isinstance(error, SyntaxError) and error.filename is not None:
+        return Raised(error, f"{error.filename}:{error.lineno}")
+    walked = traceback.walk_tb(error.__traceback__)
+    place = _innermost((frame.f_code, line) for frame, line in walked)
+    return Raised(error, place or defined_at(function))
+
+
+def _innermost(calls: Iterable[tuple[CodeType, int]]) -> str | None:
+    """Return the innermost stack frame in user code as "FILE:LINE, in NAME", or ``None``.
+
+    ``calls`` are code objects with line numbers, the outermost first.
+    """
+    place = None
+    for code, line in calls:
+        is_theirs = not code.co_filename.startswith(("<", *_NOT_THEIRS))
+        if is_theirs or Path(code.co_filename).parent == BUNDLED:
+            place = f"{code.co_filename}:{line}, in {code.co_name}"
+    return place

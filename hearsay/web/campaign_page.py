@@ -1,0 +1,106 @@
+"""Render the summary of a campaign: one self-contained page with links into the run store."""
+
+from __future__ import annotations
+
+from typing import Final, assert_never
+
+from hearsay.campaign.records import UNHARMED
+from hearsay.campaign.summary import (
+    NOT_RUN,
+    VERDICTS,
+    CanarySummary,
+    Cell,
+    Ending,
+    Summary,
+)
+from hearsay.histories.quantities import counted
+from hearsay.web.rendering import rendered
+
+_UP: Final = "../../../"
+"""The relative path from a campaign's directory to the store."""
+
+_TONES: Final = {
+    "valid": "good",
+    "invalid": "bad",
+    "inconclusive": "doubtful",
+    "environment": "broken",
+    UNHARMED: "muted",
+    NOT_RUN: "muted",
+}
+_WORDS: Final = {**{word: word for word in (*VERDICTS, NOT_RUN)}, "environment": "could not run"}
+
+
+def page(summary: Summary) -> str:
+    return rendered(
+        "summary.html",
+        summary=summary,
+        sentence=sentence(summary),
+        ending=_ending(summary),
+        self_test=_self_test(summary.canary),
+        cells=[cell for cell in summary.table if _has_runs(cell)],
+        verdicts=(*VERDICTS, NOT_RUN),
+        words=_WORDS,
+        tones=_TONES,
+        up=_UP,
+        bugs=any(cell.bug for cell in summary.table),
+    )
+
+
+def sentence(summary: Summary) -> str:
+    """Say in one sentence what the campaign found."""
+    failing, done = summary.counts["invalid"], counted(summary.done, "run")
+    causes = sum(group.verdict == "invalid" for group in summary.groups)
+    if failing:
+        return f"{failing:,} of {done} failed, apparently for {counted(causes, 'reason')}."
+    if not summary.done:
+        return "Nothing was run."
+    if undecided := summary.counts["inconclusive"] + summary.counts["environment"]:
+        return f"No violation was found, but {undecided:,} of {done} could not be judged."
+    if summary.done < summary.tasks:
+        done = f"{summary.done:,} of {counted(summary.tasks, 'run')}"
+    missed = f", but no {summary.missed[0]} run was made" if summary.missed else ""
+    return f"Nothing wrong was found in {done}{missed}{_unharmed(summary)}."
+
+
+def _unharmed(summary: Summary) -> str:
+    """Return the end of a sentence that says in how many runs no fault took effect, if in any."""
+    if not (count := summary.counts.get(UNHARMED)):
+        return ""
+    share = f"{summary.unharmed_percent:g}%"
+    if summary.too_unharmed:
+        judged = f"more than the {share} of {summary.too_unharmed[0]} runs that are allowed"
+    else:
+        judged = f"within the {share} that are allowed"
+    return f"; no fault took effect in {counted(count, 'run')}, which is {judged}"
+
+
+def _self_test(canary: CanarySummary | None) -> str:
+    """Say whether the campaign noticed a planted bug; if not, its valid runs mean nothing."""
+    if canary is None:
+        return "There was no self-test: no bug was planted to prove that the campaign finds bugs."
+    if canary.caught:
+        return f"Self-test passed: the planted bug {canary.bug} was found in run {canary.runs}."
+    runs = counted(canary.runs, "run")
+    return (
+        f"Self-test failed: the planted bug {canary.bug} was not found in {runs}, "
+        "so valid runs mean nothing."
+    )
+
+
+def _has_runs(cell: Cell) -> bool:
+    return any(cell.counts[verdict] for verdict in VERDICTS)
+
+
+def _ending(summary: Summary) -> str:
+    left = f"{summary.tasks - summary.done:,}"
+    match summary.ending:
+        case Ending.COMPLETE:
+            return "All runs were made."
+        case Ending.BUDGET_SPENT:
+            if summary.done == summary.tasks:
+                return "Time ran out before all failures were examined."
+            return f"Time ran out; {left} of {summary.tasks:,} runs did not begin."
+        case Ending.INTERRUPTED:
+            return f"Interrupted with {left} runs left; run the same command again to resume."
+        case _:
+            assert_never(summary.ending)

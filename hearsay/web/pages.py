@@ -1,0 +1,214 @@
+"""Collect what the pages show of one run, and of two runs beside each other."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.checker.stats import stats
+from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
+from hearsay.errors import HarnessError
+from hearsay.histories.errors import HistoryError
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
+from hearsay.histories.quantities import describe_duration
+from hearsay.report.measurements import FunctionRow
+from hearsay.report.page import verdict_remark
+from hearsay.runs.index import NOT_JUDGED, UNREADABLE
+from hearsay.runs.options import shown
+from hearsay.runs.record import RunRecord
+from hearsay.runs.store import RunDirectory
+from hearsay.runs.verdict_file import read_verdicts, sentence, word
+from hearsay.web.files import files_of
+from hearsay.web.progress import is_under_way
+
+JOURNAL_BYTES_MAX: Final = 64 << 20
+"""Larger journals are not read for a page, since that would take too long."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Check:
+    """The verdict of one checker; ``kinds`` counts its anomalies by kind."""
+
+    name: str
+    verdict: str
+    remark: str
+    kinds: tuple[tuple[str, int], ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunPage:
+    """The contents of a run's page; ``problems`` says which of its files could not be read."""
+
+    name: str
+    title: str
+    verdict: str
+    sentence: str
+    diagnosis: str
+    record: RunRecord | None
+    configuration: Mapping[str, str]
+    checks: tuple[Check, ...]
+    measured: tuple[FunctionRow, ...]
+    faults: tuple[FaultWindow, ...]
+    files: tuple[str, ...]
+    has_report: bool
+    under_way: bool
+    problems: tuple[str, ...]
+
+
+def page_of(run: RunDirectory) -> RunPage:
+    """Read the contents of the page of ``run``.  Broken files become ``problems`` on the page."""
+    problems: list[str] = []
+    record, verdicts, history = None, None, None
+    try:
+        record = run.read_record()
+    except HarnessError as error:
+        problems.append(str(error))
+    try:
+        verdicts = read_verdicts(run.verdict) if run.verdict.exists() else None
+    except HarnessError as error:
+        problems.append(str(error))
+    under_way = is_under_way(run)
+    try:
+        history = None if under_way else _history(run)
+    except (HistoryError, HarnessError) as error:
+        problems.append(str(error))
+    verdict = None if verdicts is None else combine(verdicts.values())
+    return RunPage(
+        name=f"{run.path.parent.name}/{run.path.name}",
+        title=run.path.name,
+        verdict=_word(verdict, problems),
+        sentence=_sentence(verdict, problems, under_way=under_way),
+        diagnosis=verdict.anomalies[0].diagnosis if isinstance(verdict, Invalid) else "",
+        record=record,
+        configuration={} if record is None else _configuration(record),
+        checks=tuple(_check(*item) for item in (verdicts or {}).items()),
+        measured=() if history is None else _measured(history),
+        faults=() if history is None else history.suffered,
+        files=files_of(run.path),
+        has_report=run.report.is_file(),
+        under_way=under_way,
+        problems=tuple(problems),
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ComparisonRow:
+    """One property of two runs.  ``differs`` ignores noise, such as different latencies."""
+
+    name: str
+    left: str
+    right: str
+    differs: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Comparison:
+    left: RunPage
+    right: RunPage
+    configuration: tuple[ComparisonRow, ...]
+    checks: tuple[ComparisonRow, ...]
+    measured: tuple[ComparisonRow, ...]
+    faults: tuple[ComparisonRow, ...]
+
+
+def compared(left: RunPage, right: RunPage) -> Comparison:
+    """Compare two runs: their configurations, verdicts, operations and faults."""
+    return Comparison(
+        left=left,
+        right=right,
+        configuration=_rows(left.configuration, right.configuration, lambda text: text),
+        checks=_rows(_checks(left), _checks(right), lambda text: text.partition(":")[0]),
+        measured=_rows(_operations(left), _operations(right), lambda _: ""),
+        faults=_rows(_fault_counts(left), _fault_counts(right), lambda text: text),
+    )
+
+
+def _history(run: RunDirectory) -> History | None:
+    if not run.journal.is_file() or run.journal.stat().st_size > JOURNAL_BYTES_MAX:
+        return None
+    return history_of(read_journal(run.journal))
+
+
+def _word(verdict: Verdict | None, problems: list[str]) -> str:
+    if verdict is not None:
+        return word(verdict)
+    return UNREADABLE if problems else NOT_JUDGED
+
+
+def _sentence(verdict: Verdict | None, problems: list[str], *, under_way: bool) -> str:
+    if isinstance(verdict, Valid):
+        return "No violation was found."  # The page lists what each checker saw.
+    if verdict is not None:
+        return sentence(verdict)
+    if problems:
+        return problems[0]
+    if under_way:
+        return "The run is still going on."
+    return "The run was interrupted, or has not been judged yet."
+
+
+def _configuration(record: RunRecord) -> dict[str, str]:
+    return {
+        "started": record.started,
+        "world": "live" if record.world is None else "simulated",
+        **shown(record.config),
+        "code": record.commit or "unknown",
+        "campaign": record.campaign or "none",
+    }
+
+
+def _check(name: str, verdict: Verdict) -> Check:
+    kinds: Counter[str] = Counter()
+    if isinstance(verdict, Invalid):
+        kinds.update(anomaly.kind for anomaly in verdict.anomalies)
+    return Check(
+        name=name,
+        verdict=word(verdict),
+        remark=verdict_remark(verdict),
+        kinds=tuple(kinds.items()),
+    )
+
+
+def _measured(history: History) -> tuple[FunctionRow, ...]:
+    found = stats(history)
+    return tuple(
+        FunctionRow(f, counts, found.latency.get(f)) for f, counts in found.by_function.items()
+    )
+
+
+def _rows(
+    left: Mapping[str, str], right: Mapping[str, str], meaning: Callable[[str], str]
+) -> tuple[ComparisonRow, ...]:
+    """Return a comparison row for each key of ``left`` or ``right``.
+
+    A row counts as different only if ``meaning`` gives different results for its two texts. This
+    lets callers ignore noise, such as latencies.
+    """
+    pairs = [(name, left.get(name, ""), right.get(name, "")) for name in {**left, **right}]
+    return tuple(
+        ComparisonRow(name=name, left=one, right=other, differs=meaning(one) != meaning(other))
+        for name, one, other in pairs
+    )
+
+
+def _checks(page: RunPage) -> dict[str, str]:
+    return {check.name: f"{check.verdict}: {check.remark}" for check in page.checks}
+
+
+def _operations(page: RunPage) -> dict[str, str]:
+    lines = {}
+    for row in page.measured:
+        counts = row.counts
+        lines[row.name] = f"{counts.ok:,} ok, {counts.failed:,} failed, {counts.unknown:,} unknown"
+        if row.latency is not None:
+            p50, p99 = describe_duration(row.latency.p50), describe_duration(row.latency.p99)
+            lines[row.name] += f"; p50 {p50}, p99 {p99}"
+    return lines
+
+
+def _fault_counts(page: RunPage) -> dict[str, str]:
+    return {kind: f"{count:,}" for kind, count in Counter(f.kind for f in page.faults).items()}

@@ -1,0 +1,45 @@
+"""Render the templates of the pages."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Final
+
+from jinja2 import Environment
+
+from hearsay.histories.quantities import describe_duration
+from hearsay.report import templating
+from hearsay.runs.index import WORDS
+
+STYLE: Final = "hearsay.css"
+
+
+def rendered(template: str, **values: object) -> str:
+    """Return the page that ``template`` and ``values`` make, ready to be written as UTF-8."""
+    return _environment().get_template(template).render(**values)
+
+
+def static(name: str) -> str:
+    """Return a file of the folder ``static``."""
+    return templating.static("hearsay.web", name)
+
+
+@cache
+def _environment() -> Environment:
+    made = templating.environment("hearsay.web", seconds=_seconds, happened=_happened)
+    made.globals["style"] = static(STYLE)
+    return made
+
+
+def _happened(sentence: str) -> str:
+    """Remove a leading verdict, such as "Invalid: ", because pages show the verdict separately."""
+    word, _, rest = sentence.partition(": ")
+    return rest if rest and word.lower() in WORDS else sentence
+
+
+def _seconds(seconds: float) -> str:
+    """Return a duration in words: "42.0 s", "12 min", "3 h 20 min"."""
+    if seconds < 120:
+        return describe_duration(round(seconds * 1e9))
+    minutes = round(seconds / 60)
+    return f"{minutes} min" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"

@@ -1,0 +1,197 @@
+"""Apply one function to many items in parallel, in forked processes."""
+
+from __future__ import annotations
+
+import math
+import multiprocessing
+import os
+import signal
+from collections.abc import Callable, Generator, Iterable, Iterator
+from multiprocessing.connection import Connection, wait
+from typing import Any, Generic, Self, TypeVar
+
+from hearsay.errors import EnvironmentFailure
+from hearsay.garbage_collection import collect_seldom
+from hearsay.system_under_test.processes.own import die_with_parent
+from hearsay.wall_clock import deadline_after
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+_PATIENCE_S = 0.25
+
+
+def spread(
+    work: Callable[[Item], Result], items: Iterable[Item], jobs: int
+) -> Generator[tuple[Item, Result], None, None]:
+    """Apply ``work`` to ``items`` in ``jobs`` processes; yield (item, result) as each finishes.
+
+    Closing the iterator kills the processes.  Raises the same errors as ``Crew.spread``.
+    """
+    with Crew(work, jobs) as crew:
+        yield from crew.spread(items)
+
+
+class Crew(Generic[Item, Result]):
+    """A pool of ``jobs`` worker processes that apply the same function to items.
+
+    The workers are killed when the ``with`` block ends or the calling process dies. A crew with
+    ``jobs=1`` works in the calling process, unless it is given a callback for dead workers.
+    """
+
+    def __init__(
+        self,
+        work: Callable[[Item], Result],
+        jobs: int,
+        *,
+        lost: Callable[[Item, str], Result] | None = None,
+        seconds_max: float = math.inf,
+        meanwhile: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Start the processes.
+
+        Args:
+            lost: Called with (work item, reason) if a process dies; returns a substitute result. A
+                new process then takes over.  If it is given, a process is forked even if ``jobs``
+                is 1.
+            seconds_max: A process that takes longer for one item is killed.
+            meanwhile: Called about every quarter of a second while items are worked on.
+        """
+        self._work = work
+        self._lost = lost
+        self._seconds_max = seconds_max
+        self._meanwhile = meanwhile
+        alone = jobs == 1 and lost is None
+        self._workers = [] if alone else [self._worker() for _ in range(jobs)]
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for worker in self._workers:
+            worker.end()
+
+    def spread(self, items: Iterable[Item]) -> Iterator[tuple[Item, Result]]:
+        """Yield every item with its result, as soon as it is done.
+
+        Exhaust the iterator before calling this method again.
+
+        Raises:
+            EnvironmentFailure: A process died (out of memory, perhaps), and the constructor was not
+                given the callback ``lost`` to handle that.
+            Exception: Any exception that the function ``work`` raised.
+        """
+        if not self._workers:
+            for item in items:
+                yield item, self._work(item)
+            return
+        waiting = iter(items)
+        for worker in self._workers:
+            worker.takes_one_of(waiting)
+        while busy := {one.connection: one for one in self._workers if one.busy}:
+            for ready in wait(list(busy), _PATIENCE_S):
+                assert isinstance(ready, Connection)
+                worker = busy[ready]
+                item, result = self._result(worker)
+                yield item, result  # Yield before taking an item: the caller may end ``items``.
+                self._after(worker).takes_one_of(waiting)
+            for worker in self._workers:
+                worker.end_if_overdue()
+            self._meanwhile()
+
+    def _result(self, worker: _Worker[Item, Result]) -> tuple[Item, Result]:
+        try:
+            return worker.result()
+        except WorkerEnded as ended:
+            if self._lost is None:
+                raise
+            assert worker.item is not None
+            return worker.item, self._lost(worker.item, str(ended))
+
+    def _after(self, worker: _Worker[Item, Result]) -> _Worker[Item, Result]:
+        """Return ``worker`` if it is alive; otherwise start and return a replacement."""
+        if not worker.ended:
+            return worker
+        worker.end()
+        successor = self._worker()
+        self._workers[self._workers.index(worker)] = successor
+        return successor
+
+    def _worker(self) -> _Worker[Item, Result]:
+        return _Worker(self._work, self._seconds_max)
+
+
+class WorkerEnded(EnvironmentFailure):
+    """A worker process died, or was killed because it took too long."""
+
+
+class _Worker(Generic[Item, Result]):
+    def __init__(self, work: Callable[[Item], Result], seconds_max: float) -> None:
+        # A forked process has all modules and compiled kernels of this one from the start.
+        context = multiprocessing.get_context("fork")
+        self.connection, theirs = context.Pipe()
+        self.item: Item | None = None
+        self.busy = self.ended = False
+        self._seconds_max = seconds_max
+        self._too_late: Callable[[], bool] = lambda: False
+        self._process = context.Process(
+            target=_serve, args=(work, theirs, os.getpid()), daemon=True
+        )
+        self._process.start()
+        theirs.close()
+
+    def end_if_overdue(self) -> None:
+        """Kill this worker if it is overdue.  ``result()`` will then raise ``WorkerEnded``."""
+        if self.busy and self._too_late():
+            self._process.kill()
+
+    def takes_one_of(self, items: Iterator[Item]) -> None:
+        """Give this worker the next of ``items`` to work on, if any is left."""
+        for item in items:
+            self.item = item
+            self.connection.send(item)
+            self.busy = True
+            if self._seconds_max < math.inf:
+                self._too_late = deadline_after(self._seconds_max)
+            return
+
+    def result(self) -> tuple[Item, Result]:
+        """Wait for the worker's answer, and return (item, result).
+
+        Raises ``WorkerEnded`` if the process died, and re-raises any exception from ``work``.
+        """
+        self.busy = False
+        try:
+            result, error = self.connection.recv()
+        except (EOFError, OSError) as ended:
+            self._process.join()
+            self.ended = True
+            status = self._process.exitcode
+            why = f"killed after {self._seconds_max:g} s"
+            if not self._too_late():
+                why = f"died (status {status})"
+            raise WorkerEnded(f"worker {why}, while doing {self.item}") from ended
+        if error is not None:
+            raise error
+        assert self.item is not None
+        return self.item, result
+
+    def end(self) -> None:
+        self._process.kill()
+        self._process.join()
+        self.connection.close()
+
+
+def _serve(work: Callable[[Any], Any], connection: Connection, parent: int) -> None:
+    die_with_parent(parent)
+    collect_seldom()
+    # Ctrl-C reaches all processes of the terminal.  The parent handles it, and kills this one.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    while True:
+        item = connection.recv()
+        try:
+            answer: tuple[Any, Exception | None] = (work(item), None)
+        except Exception as error:  # noqa: BLE001  The parent raises it again.
+            answer = (None, error)
+        connection.send(answer)

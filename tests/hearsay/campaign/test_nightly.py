@@ -1,0 +1,88 @@
+"""The nightly campaign covers every workload, and chance alone does not make it fail."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from hearsay.campaign.spec import combinations, read_spec
+from hearsay.checker.verdict import Cause, Inconclusive, Verdict
+from hearsay.histories.call import Indeterminate, Ok, Transfer
+from hearsay.histories.history import History
+from hearsay.histories.op import Nanos, ProcessId
+from hearsay.judged_run import JudgedRun
+from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.generators.base import Completion, Context, Invoke
+from tests.checker.verdicts import valid
+from tests.hearsay.cli.hearsay import hearsay
+from tests.hearsay.runs.test_index import INVALID
+from tests.processes import ROOT
+
+NOTHING = Inconclusive(Cause.NOTHING_TO_CHECK, "")
+FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash-at"\ntarget = "leader"\ncount = {}\n'
+CAMPAIGN = """
+canary = "none"
+unharmed_percent = {}
+[[matrix]]
+world = "simulated"
+workload = "register"
+time = 6
+schedule = ["hits.toml", "misses.toml"]
+seeds = "1..1"
+"""
+
+
+def test_every_workload_runs_live() -> None:
+    spec, _ = read_spec(ROOT / "campaigns" / "nightly.toml")
+    live = (matrix for matrix in spec.matrix if matrix.world == "live")
+    assert {one["workload"] for matrix in live for one in combinations(matrix)} == set(WORKLOADS)
+
+
+@pytest.mark.parametrize(
+    ("faults", "answers", "is_unharmed"),
+    [
+        (NOTHING, valid(), True),
+        (valid(), valid(), False),
+        (valid(), NOTHING, False),
+        (NOTHING, NOTHING, False),
+        (NOTHING, INVALID, False),
+        (Inconclusive(Cause.CHECKER_CRASHED, ""), valid(), False),
+    ],
+)
+def test_a_run_is_unharmed_only_if_nothing_else_is_amiss(
+    faults: Verdict, answers: Verdict, is_unharmed: bool
+) -> None:
+    verdicts = {"faults": faults, "answers": answers}
+    run = JudgedRun(run=None, command="", verdicts=verdicts, history=History(()), events=())
+    assert run.is_unharmed == is_unharmed
+
+
+@pytest.mark.parametrize(
+    ("percent", "code"), [(50, 0), pytest.param(49, 3, marks=pytest.mark.deep)]
+)
+def test_a_fault_that_hit_nobody_is_counted_apart(tmp_path: Path, percent: int, code: int) -> None:
+    for name, count in (("hits", 1), ("misses", 10**9)):
+        (tmp_path / f"{name}.toml").write_text(FAULT.format(count))
+    (tmp_path / "small.toml").write_text(CAMPAIGN.format(percent))
+    done = hearsay("campaign", "small.toml", cwd=tmp_path)
+    assert done.returncode == code, done
+    (summary,) = tmp_path.glob("runs/campaigns/small/*/summary.json")
+    counts = json.loads(summary.read_text())["counts"]
+    assert (counts["valid"], counts["unharmed"]) == (1, 1)
+    assert not list(tmp_path.glob("runs/*/*/run.json")), "only failed runs are kept"
+
+
+@pytest.mark.parametrize("workload", ["echo", "bank"])
+def test_one_burst_of_losses_cannot_take_all_final_reads(workload: str) -> None:
+    generator, reads = WORKLOADS[workload].final_generator(()), 0
+    for second in range(30):
+        now, process = Nanos(second * 10**9), ProcessId(0)
+        step, generator = generator.next(Context(now, (process,), 1))
+        if isinstance(step, Invoke):
+            is_read = not isinstance(step.call, Transfer)
+            reads += is_read
+            outcome = Indeterminate("lost") if is_read else Ok()
+            generator = generator.update(Completion(now, process, step.call, outcome))
+    assert reads > 1

@@ -1,0 +1,86 @@
+"""The commands ``log`` and ``history`` start their output at the failure, if the run has one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.cli.inspecting.around import AROUND_FAILURE, Part, part_around
+from hearsay.cli.inspecting.history import HistoryOptions, show_history
+from hearsay.histories.cluster.event import Completed, Invoked
+from hearsay.histories.journal import JournalWriter
+from hearsay.histories.notation import parse_history
+from hearsay.histories.op import FOREVER
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory
+from tests.checker.verdicts import valid
+from tests.hearsay.runs.test_index import stored
+
+HISTORY = parse_history(
+    "0: write x 1                [0.000 s, 0.001 s]\n"
+    "0: write x 2                [0.002 s, 0.003 s]\n"
+    "2: write y 7: unknown (lost) [0.004 s, ?]\n"
+    "1: read x -> 1              [0.500 s, 0.501 s]\n"
+    "1: read x -> 2              [0.900 s, 0.901 s]"
+)
+STALE = Anomaly(kind="nonlinearizable", source="s", evidence=(0, 1, 3), explanation="stale")
+MS = 1_000_000
+
+
+def run_with(root: Path, verdict: Verdict) -> RunDirectory:
+    run = stored(root, RunOptions(seed=1), verdict)
+    with JournalWriter(run.journal) as journal:
+        for op in HISTORY.ops:
+            ended = op.invoked if op.completed == FOREVER else op.completed
+            journal.write(Invoked(time=op.invoked, op=op.index, process=op.process, call=op.call))
+            journal.write(
+                Completed(time=ended, op=op.index, process=op.process, outcome=op.outcome)
+            )
+    return run
+
+
+def test_the_failure_is_where_the_wrong_answer_came(tmp_path: Path) -> None:
+    run = run_with(tmp_path, Invalid((STALE,)))
+    part = part_around(None, 10.0, run, HISTORY)
+    assert part == Part(begin=490 * MS, end=511 * MS, ops=frozenset((0, 1, 3)))
+    assert [op.index for op in HISTORY.ops if part.shows(op)] == [0, 1, 3]
+    assert part_around("failure", 10.0, run, HISTORY) == part
+
+
+def test_a_failure_of_nodes_has_a_time_but_no_operations(tmp_path: Path) -> None:
+    died = replace(STALE, evidence=(), at=700 * MS)
+    part = part_around("failure", 250.0, run_with(tmp_path, Invalid((died,))), HISTORY)
+    assert part == Part(begin=450 * MS, end=950 * MS, ops=frozenset())
+
+
+def test_without_a_failure_everything_is_shown(tmp_path: Path) -> None:
+    assert part_around(None, 10.0, run_with(tmp_path, valid()), HISTORY) is None
+
+
+@pytest.mark.parametrize(
+    ("wanted", "operations"),
+    [
+        (HistoryOptions(), 3),
+        (HistoryOptions(begin_s=0), 5),
+        (HistoryOptions(around="4", within_ms=1), 1),
+    ],
+)
+def test_the_history_of_a_failed_run_begins_with_the_failure(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], wanted: HistoryOptions, operations: int
+) -> None:
+    run = run_with(tmp_path, Invalid((STALE,)))
+    show_history(str(run.path), wanted, tmp_path, as_json=False)
+    said = capsys.readouterr().out
+    assert f"\n{operations} operation" in said
+    assert (AROUND_FAILURE in said) == (wanted == HistoryOptions())
+
+
+def test_options_that_select_nothing_print_no_table(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    run = run_with(tmp_path, valid())
+    show_history(str(run.path), HistoryOptions(end_s=-1), tmp_path, as_json=False)
+    assert capsys.readouterr().out == "No operation matches.\n"

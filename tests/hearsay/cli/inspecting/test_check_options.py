@@ -1,0 +1,81 @@
+"""Every option of ``hearsay check`` has an effect, or is refused: none is silently ignored."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from typer.main import get_command
+
+from hearsay.cli.inspecting.check import OPTIONS_FOR_RUNS
+from hearsay.cli.main import app
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+
+FOR_FILES = {
+    "--model": "register",
+    "--initial": "1",
+    "--format": "notation",
+    "--condition": "linearizable",
+    "--staleness-max": "0",
+    "--jobs": "1",
+    "--workload": "bank",
+    "--option": "funds=given",
+    "--rename": "read=write",
+    "--time-unit": "ms",
+    "--consistency-model": "serializable",
+    "--sequential-keys": None,
+    "--linearizable-keys": None,
+    "--draw": "pictures",
+}
+"""The options of ``hearsay check`` that apply to history files, and are an error for a stored run.
+
+Each has a sample value, or ``None`` for a flag. Some samples are the option's default, to test that
+giving the option is an error even then.
+"""
+
+COMMANDS = get_command(app)
+HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } -> 4 | 6 [2, 3]\n"
+
+
+def check(*arguments: str) -> object:
+    """Run ``hearsay check`` and return its exit code; errors such as ``BadInput`` propagate."""
+    return COMMANDS.main(["check", *arguments], standalone_mode=False)
+
+
+def test_every_option_is_for_runs_or_for_files() -> None:
+    command = COMMANDS.commands["check"]  # type: ignore[attr-defined]
+    names = {one.opts[0] for one in command.params if one.param_type_name == "option"}
+    assert names - {"--help"} == {*OPTIONS_FOR_RUNS, *FOR_FILES}
+
+
+@pytest.mark.parametrize("option", FOR_FILES)
+def test_a_run_refuses_the_options_of_files(option: str, tmp_path: Path) -> None:
+    value = FOR_FILES[option]
+    typed = (option,) if value is None else (option, value)
+    with pytest.raises(
+        BadInput, match=f"^{option}: works only for history files, and latest is not"
+    ):
+        check("latest", "--store", str(tmp_path), *typed)
+
+
+@pytest.mark.parametrize(
+    ("typed", "problem"),
+    [
+        (("--condition", "linearizable"), "has its own condition"),
+        (("--staleness-max", "0"), "needs --condition bounded-staleness"),
+        (("--jobs", "0"), "--jobs: 0 is too small; it must be at least 1"),
+        (("--option", "accounts=3"), "--option accounts: it tells the clients"),
+        (("--rename", "raed=read"), "--rename: "),
+        (("--sequential-keys",), "needs a workload of general transactions"),
+        (("--draw", "pictures"), "--draw works only for transactions"),
+    ],
+)
+def test_an_option_that_changes_nothing_is_refused(
+    typed: tuple[str, ...], problem: str, tmp_path: Path
+) -> None:
+    path = tmp_path / "bank.txt"
+    path.write_text(HISTORY)
+    assert check(str(path), "--workload", "bank") == ExitCode.VALID
+    with pytest.raises(BadInput, match=problem):
+        check(str(path), "--workload", "bank", *typed)

@@ -1,0 +1,108 @@
+"""``hearsay runs`` and ``hearsay serve`` with the options that users type."""
+
+from __future__ import annotations
+
+import json
+import socket
+from pathlib import Path
+
+import pytest
+
+from hearsay.cli.inspecting.runs import moment
+from hearsay.errors import BadInput
+from hearsay.runs.index import FILE_NAME
+from hearsay.runs.options import RunOptions
+from tests.checker.verdicts import valid
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.runs.test_index import INVALID, stored
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Path:
+    root = tmp_path / "runs"
+    stored(root, RunOptions(seed=1), valid(), "2026-01-01T00:00:00Z")
+    stored(root, RunOptions(seed=2, bug="stale-read", faults=("kill",)), INVALID)
+    stored(root, RunOptions(seed=3, workload="set"), None, "2026-02-01T00:00:00Z")
+    return root
+
+
+def seeds(store: Path, *options: str) -> list[int]:
+    done = hearsay_here("runs", "--json", "--store", store, *options)
+    assert done.returncode == 0, done
+    return [run["seed"] for run in json.loads(done.stdout)]
+
+
+def test_runs_are_listed_oldest_first_and_filtered(store: Path) -> None:
+    assert seeds(store) == [1, 2, 3]
+    assert seeds(store, "--limit", "2") == [2, 3]
+    assert seeds(store, "--verdict", "invalid", "--fault", "kill", "--bug", "any") == [2]
+    assert seeds(store, "--since", "2026-01-02", "--until", "2026-01", "--rebuild") == [2]
+    table = hearsay_here("runs", "--store", store).stdout
+    for words in ("20260102T030405Z-2", "invalid", "stale-read", "not judged"):
+        assert words in table
+    assert hearsay_here("runs", "--store", store, "--workload", "set", "--bug", "any").stdout == (
+        "No run matches.\n"
+    )
+
+
+def test_pruning_says_how_to_delete_what_it_spares(store: Path) -> None:
+    said = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    assert "Deleted 1 run" in said
+    assert "Kept 1 invalid run. To delete such runs, add --keep 0 --verdict invalid." in said
+    assert "inconclusive" not in said
+    assert "Kept 1 run without a verdict. Such runs may still be running" in said
+
+
+def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: Path) -> None:
+    (store / FILE_NAME).mkdir()
+    said = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    assert "; 2 runs (" in said
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        (("runs", "--verdict", "fine"), "--verdict: 'fine' is not one of valid, invalid"),
+        (("runs", "--since", "yesterday"), "--since: 'yesterday' is not a time"),
+        (("runs", "--limit", "-1"), "--limit"),
+        (("runs",), "there is no store in nowhere"),
+        (("runs", "--prune"), "there is no store in nowhere"),
+        (("serve", "--port", "70000"), "--port: 70000 is more than 65,535"),
+        (("serve",), "--store: nowhere: there is no such directory"),
+    ],
+)
+def test_a_wrong_option_exits_2(arguments: tuple[str, ...], problem: str, tmp_path: Path) -> None:
+    done = hearsay_here(*arguments, "--store", "nowhere", cwd=tmp_path)
+    assert done.returncode == 2, done
+    assert problem in done.stderr
+    assert len(done.stderr.splitlines()) == 1, done.stderr
+
+
+def test_a_port_that_is_taken_exits_4(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = str(taken.getsockname()[1])
+        done = hearsay_here("serve", "--port", port, "--store", tmp_path)
+    assert done.returncode == 4, done
+    assert port in done.stderr
+
+
+@pytest.mark.parametrize("text", ["2026", "2026-11", "2026-11-28", "2026-11-28T10:15", "7d", "12h"])
+def test_a_moment_can_be_as_rough_as_one_likes(text: str) -> None:
+    assert moment("--since", text) <= "9999"
+
+
+@pytest.mark.parametrize(
+    "text", ["", "26", "2026-13", "2026-11-28 10", "7 days", "99999999999d", "9" * 5_000 + "d"]
+)
+def test_what_is_no_moment_is_refused(text: str) -> None:
+    with pytest.raises(BadInput, match="--since"):
+        moment("--since", text)
+
+
+def test_a_search_says_when_the_store_is_large(
+    store: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hearsay.cli.inspecting.runs.LARGE", 1)
+    options = ("--seeds", "0", "--time", "0.1", "--nodes", "1", "--faults", "none", "--jobs", "1")
+    said = hearsay_here("simulate", *options, "--workload", "register", "--store", store).stdout
+    assert "'hearsay runs --prune' deletes old ones." in said

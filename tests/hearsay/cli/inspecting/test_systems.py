@@ -1,0 +1,59 @@
+"""``hearsay systems`` and ``hearsay init`` list and copy files, and never overwrite one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hearsay.cli.inspecting.systems import about, copy_system, show_systems, write_start
+from hearsay.errors import BadInput
+from hearsay.systems.file import bundled, load_system
+
+
+def test_each_system_has_one_line_with_its_options(capsys: pytest.CaptureFixture[str]) -> None:
+    show_systems(None, as_json=False)
+    lines = capsys.readouterr().out.splitlines()
+    assert [line.partition(" ")[0] for line in lines] == list(bundled())
+    assert "reads=linearizable|serializable" in lines[0]
+    assert all(about(name).summary in line for name, line in zip(bundled(), lines, strict=True))
+
+
+def test_a_copy_is_the_whole_file_and_never_replaces_another(tmp_path: Path) -> None:
+    copy = tmp_path / "my_etcd.py"
+    copy_system("etcd", copy)
+    assert copy.read_text() == bundled()["etcd"].read_text()
+    assert type(load_system(str(copy))).__name__ == "Etcd"
+    copy.write_text("mine")
+    with pytest.raises(BadInput, match="already exists"):
+        copy_system("etcd", copy)
+    assert copy.read_text() == "mine"
+
+
+@pytest.mark.parametrize(
+    ("name", "file", "said"),
+    [
+        ("redis", "redis.py", "would shadow a package"),
+        ("etcd", "etcd", "must end with .py"),
+        ("etcd", "nowhere/etcd.py", "cannot write it"),
+        ("mongo", "mongo.py", "'mongo' is not one of etcd, "),
+        (None, "etcd.py", "name the system to copy: "),
+    ],
+)
+def test_a_copy_that_cannot_be_made_says_why(
+    tmp_path: Path, name: str | None, file: str, said: str
+) -> None:
+    with pytest.raises(BadInput, match=said):
+        copy_system(name, tmp_path / file)
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_mistyped_name_is_answered_with_the_one_that_was_meant() -> None:
+    with pytest.raises(BadInput, match=r"'etdc' is not one of etcd, .*did you mean etcd\?"):
+        load_system("etdc")
+
+
+def test_the_start_of_a_system_can_be_loaded(tmp_path: Path) -> None:
+    start = tmp_path / "started_system.py"
+    write_start(start)
+    assert type(load_system(str(start))).__name__ == "MySystem"

@@ -1,0 +1,29 @@
+"""A user who watches a live run can tell what it waits for, and for how long."""
+
+from __future__ import annotations
+
+import io
+
+import pytest
+from rich.console import Console
+
+from hearsay.cli.running.progress import StatusLine
+from hearsay.driver.driver import Phase
+from hearsay.histories.op import FOREVER, Nanos
+from hearsay.runs.options import RunOptions
+
+SECOND = 10**9
+
+
+@pytest.mark.parametrize("is_terminal", [True, False])
+def test_waiting_is_announced_with_its_limit(*, is_terminal: bool) -> None:
+    shown = io.StringIO()
+    console = Console(file=shown, force_terminal=is_terminal, width=200, markup=False)
+    time = Nanos(40 * SECOND)
+    progress = StatusLine(console, RunOptions(seed=1), lambda: time)
+    with progress:
+        progress.entered(Phase.DRAINING, FOREVER)
+        progress.entered(Phase.SETTLING, Nanos(65 * SECOND))
+        time = Nanos(50 * SECOND)
+    expected = "15 s" if is_terminal else "25 s"  # A terminal counts down.
+    assert f"waiting for the nodes to agree, for at most {expected}" in shown.getvalue()

@@ -1,0 +1,116 @@
+"""Tests of ``hearsay run``: opening the report, cleaning up after Ctrl-C, and JSON output."""
+
+from __future__ import annotations
+
+import json
+import os
+import webbrowser
+from contextlib import nullcontext
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hearsay import judged_run
+from hearsay.cli.running import run as command
+from hearsay.cli.terminal import Terminal
+from hearsay.driver.planning import live_options, plan_faults
+from hearsay.errors import EnvironmentFailure
+from hearsay.exit_codes import ExitCode
+from hearsay.live.run import Incomplete
+from hearsay.runs.options import RunOptions
+from hearsay.runs.store import RunDirectory, RunStore
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.runs.test_index import INVALID, stored
+from tests.processes import ROOT
+
+
+@pytest.mark.parametrize("open_report", [True, False])
+def test_only_the_last_report_is_opened_and_only_if_asked(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capfd: pytest.CaptureFixture[str],
+    *,
+    open_report: bool,
+) -> None:
+    made, opened = list[Path](), list[str]()
+
+    def run_one(config: RunOptions, _: object, store: RunStore, *__: Any, **___: Any) -> Any:
+        run = stored(store.root, config, INVALID)
+        run.report.write_text("a report", encoding="utf-8")
+        made.append(run.report)
+        return command.MadeRun(run=run, code=ExitCode.INVALID, is_cut_short=False)
+
+    def browser(address: str) -> bool:
+        opened.append(address)
+        os.write(1, b"a remark of the browser")
+        return False
+
+    monkeypatch.setattr(command, "run_one", run_one)
+    monkeypatch.setattr(webbrowser, "open", browser)
+    code = command.make_runs({"seed": 1}, tmp_path, (), repeat=2, open_report=open_report)
+    assert code is ExitCode.INVALID
+    assert len(made) == 2
+    assert opened == ([made[-1].resolve().as_uri()] if open_report else [])
+    said = capfd.readouterr().out
+    assert "a remark" not in said
+    assert ("no browser was found" in said) is open_report
+
+
+@pytest.mark.parametrize(
+    ("ending", "left"),
+    [
+        (None, ["data", "server.log"]),
+        (Incomplete("interrupted", ExitCode.INCONCLUSIVE), ["server.log"]),
+        (KeyboardInterrupt(), ["server.log"]),
+    ],
+)
+def test_an_interrupted_run_keeps_no_data_of_its_nodes(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    ending: Incomplete | KeyboardInterrupt | None,
+    left: list[str],
+) -> None:
+    async def run_live(_: object, run: RunDirectory, *__: object, **___: object) -> object:
+        (run.nodes / "n0" / "data").mkdir(parents=True)
+        (run.nodes / "n0" / "server.log").write_text("ready")
+        run.journal.write_text("")
+        if isinstance(ending, KeyboardInterrupt):
+            raise ending
+        return ending
+
+    monkeypatch.setattr(command, "run_live", run_live)
+    config = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
+    is_killed = isinstance(ending, KeyboardInterrupt)
+    with pytest.raises(KeyboardInterrupt) if is_killed else nullcontext():
+        command.run_one(config, plan_faults(config), RunStore(tmp_path), (), Terminal())
+    (node,) = tmp_path.glob("register/*/nodes/n0")
+    assert sorted(path.name for path in node.iterdir()) == left
+    said = f"not judged; to judge it: hearsay check {node.parents[1]}"
+    assert (said in capsys.readouterr().out) == is_killed
+
+
+def test_an_interrupted_run_of_a_campaign_keeps_no_data_of_its_nodes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def run_live(_: object, run: RunDirectory, *__: object, **___: object) -> Incomplete:
+        (run.nodes / "n0" / "data").mkdir(parents=True)
+        (run.nodes / "n0" / "server.log").write_text("ready")
+        return Incomplete("interrupted", ExitCode.INCONCLUSIVE)
+
+    monkeypatch.setattr(judged_run, "run_live", run_live)
+    config = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
+    with pytest.raises(EnvironmentFailure, match="interrupted"):
+        judged_run.judged_live(RunStore(tmp_path), config, check_seconds=1)
+    (node,) = tmp_path.glob("register/*/nodes/n0")
+    assert [path.name for path in node.iterdir()] == ["server.log"]
+
+
+def test_as_json_only_the_result_goes_to_standard_output(tmp_path: Path) -> None:
+    options = ("--faults", "none", "--time", "1", "--seed", "7", "--nodes", "1", "--rate", "200")
+    done = hearsay_here("run", *options, "--json", "--store", tmp_path)
+    said = json.loads(done.stdout)
+    assert (said["seed"], said["verdict"]) == (7, "valid"), done
+    assert said["operations"]["ok"] > 0
+    assert "checking ..." in done.stderr

@@ -1,0 +1,42 @@
+"""The final output of a failing command fits on one screen that is 80 columns wide."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from hearsay.cli.running.campaign import fitted
+from hearsay.cli.words import SCREEN_ROWS, rows_of
+from tests.hearsay.cli.hearsay import hearsay_here
+
+WIDTH = 80
+
+
+def test_check_leaves_a_long_explanation_to_explain(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    calls = [
+        call
+        for key in range(12)
+        for call in (f"write k{key} 1: ok", f"write k{key} 2: ok", f"read k{key} -> 1")
+    ]
+    lines = (f"0: {call} [{2 * n}, {2 * n + 1}]\n" for n, call in enumerate(calls))
+    (tmp_path / "h.txt").write_text("".join(lines))
+    piped = hearsay_here("check", "h.txt", cwd=tmp_path).stdout.splitlines()
+    assert rows_of(piped, WIDTH) > SCREEN_ROWS
+    for name, value in {"TTY_COMPATIBLE": "1", "COLUMNS": str(WIDTH), "NO_COLOR": "1"}.items():
+        monkeypatch.setenv(name, value)
+    short = hearsay_here("check", "h.txt", cwd=tmp_path).stdout.splitlines()
+    assert rows_of(short, WIDTH) <= SCREEN_ROWS
+    assert any(line.startswith("  Rule broken at event 5: ") for line in short)
+    assert any(line.endswith("violations: hearsay explain h.txt") for line in short)
+    assert hearsay_here("explain", "h.txt", cwd=tmp_path).stdout.splitlines()[1:] == piped[1:]
+
+
+def test_a_campaign_drops_steps_first_and_then_groups() -> None:
+    group = ["title", "what happened", "step 1", "step 2", "repeat"]
+    short = ["title", "what happened", "repeat"]
+    assert fitted([group] * 2, WIDTH, 10) == [group] * 2
+    assert fitted([group] * 3, WIDTH, 10) == [short] * 3
+    assert fitted([group] * 5, WIDTH, 10) == [*[short] * 3, ["... and 2 more; the page lists all"]]

@@ -1,0 +1,57 @@
+"""Text from histories, logs and errors cannot control the terminal."""
+
+from __future__ import annotations
+
+import ast
+import json
+from pathlib import Path
+
+import pytest
+from rich.progress import Progress, TextColumn
+from rich.table import Table
+from rich.text import Text
+
+from hearsay import cli
+from hearsay.cli.terminal import Terminal, print_error, print_json
+
+NASTY = "a\x1b]0;owned\x07\x1b[2Jb\rc\x9b31md\u202ee\x00\u2028[/red]:bomb:"
+SHOWN = r"a\x1b]0;owned\x07\x1b[2Jb\rc\x9b31md\u202ee\x00\u2028[/red]:bomb:"
+SHOWN_BY_RICH = SHOWN.replace(r"\x07", "").replace(r"\r", "")
+
+
+def test_control_characters_and_markup_are_shown_and_not_obeyed(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    console = Terminal()
+    table = Table("x")
+    table.add_row(NASTY)
+    table.add_row(Text(NASTY))
+    for printed in (NASTY, Text(NASTY), table):
+        console.print(printed)
+    with Progress(TextColumn("{task.description}", markup=False), console=console) as progress:
+        progress.add_task(NASTY)
+    print_error(NASTY)
+    out, err = capsys.readouterr()
+    assert out.replace("\n", "").isprintable()
+    assert out.count("owned") == 5
+    assert SHOWN_BY_RICH in out
+    assert err == SHOWN + "\n"
+
+
+def test_json_keeps_its_meaning(capsys: pytest.CaptureFixture[str]) -> None:
+    value = {"text": NASTY, "other": "é \U000e0001"}
+    print_json(json.dumps(value, ensure_ascii=False, indent=1))
+    out = capsys.readouterr().out
+    assert out.replace("\n", "").isprintable()
+    assert json.loads(out) == value
+
+
+def test_every_command_prints_through_the_terminal() -> None:
+    # A plain rich Console would interpret the markup that it prints.
+    for path in Path(cli.__file__ or "").parent.rglob("*.py"):
+        made = {
+            node.func.id
+            for node in ast.walk(ast.parse(path.read_text()))
+            if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)
+        }
+        assert "Console" not in made, path

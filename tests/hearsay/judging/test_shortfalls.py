@@ -1,0 +1,89 @@
+"""The summary warns when a live run tested less than was asked, and is quiet otherwise."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from hearsay.histories.call import Failed, Ok, Write
+from hearsay.histories.cluster.event import Completed, Event, FaultBegan, FaultEnded, Invoked, Note
+from hearsay.histories.journal import JournalWriter
+from hearsay.histories.op import SECOND, Nanos, ProcessId
+from hearsay.runs.options import RunOptions
+from hearsay.runs.provenance import record_of
+from hearsay.runs.store import RunDirectory, RunStore
+from tests.hearsay.cli.hearsay import hearsay_here
+
+
+def stored(
+    store: Path,
+    *,
+    fails: Callable[[float, int], bool] = lambda _, __: False,
+    is_made: Callable[[float], bool] = lambda _: True,
+    concurrency: int = 3,
+    rate_hz: float = 20,
+) -> RunDirectory:
+    """Store a run of 15 s on three nodes, with 20 calls a second and a fault from 5 s to 8 s.
+
+    ``fails`` gets the second of a call and the number of its node; ``is_made`` gets the second.
+    """
+    events: list[Event] = [
+        Note(time=Nanos(0), text="main phase"),
+        FaultBegan(time=Nanos(5 * SECOND), fault=0, kind="pause", nodes=("n0",), detail=""),
+        FaultEnded(time=Nanos(8 * SECOND), fault=0, evidence="", effect=True),
+        Note(time=Nanos(15 * SECOND), text="main phase over; all clients were busy 0% of the time"),
+    ]
+    for op, tick in enumerate(tick for tick in range(300) if is_made(tick / 20)):
+        time, node = Nanos(tick * SECOND // 20 + 1), tick % concurrency
+        outcome = Failed("not now") if fails(tick / 20, node) else Ok()
+        events += [
+            Invoked(time=time, op=op, process=ProcessId(node), call=Write("x", op)),
+            Completed(time=time, op=op, process=ProcessId(node), outcome=outcome, node=f"n{node}"),
+        ]
+    config = RunOptions(seed=1, system="x.py", rate_hz=rate_hz, concurrency=concurrency)
+    run = RunStore(store).create(record_of(config, "hearsay run", (), 0))
+    with JournalWriter(run.journal) as journal:
+        for event in sorted(events, key=lambda event: event.time):  # type: ignore[union-attr]
+            journal.write(event)
+    return run
+
+
+def warnings_of(run: RunDirectory) -> list[str]:
+    warnings: list[str] = json.loads(hearsay_here("show", run.path, "--json").stdout)["warnings"]
+    return warnings
+
+
+def test_what_a_fault_explains_needs_no_warning(tmp_path: Path) -> None:
+    run = stored(tmp_path, fails=lambda at, node: 5 <= at < 9 and node == 0)
+    assert warnings_of(run) == []
+    assert warnings_of(stored(tmp_path, is_made=lambda at: not 6 < at < 10)) == []
+    assert warnings_of(stored(tmp_path, rate_hz=24)) == []
+
+
+def test_a_missed_rate_is_told(tmp_path: Path) -> None:
+    (warning,) = warnings_of(stored(tmp_path, rate_hz=100))
+    assert "clients made 20 calls a second while no fault was active, not 100" in warning
+
+
+def test_a_node_that_answered_nothing_is_told(tmp_path: Path) -> None:
+    assert warnings_of(stored(tmp_path, fails=lambda _, node: node == 2)) == [
+        "n2 answered nothing: none of its 100 calls succeeded (most often: not now)"
+    ]
+    assert warnings_of(stored(tmp_path, concurrency=2)) == [
+        "n2 answered nothing: no client asked it; raise --concurrency"
+    ]
+
+
+@pytest.mark.parametrize("until", [7.9, 9])
+def test_a_standstill_during_the_faults_is_told_wherever_the_verdict_is(
+    tmp_path: Path, until: float
+) -> None:
+    run = stored(tmp_path, fails=lambda at, _: 5 <= at < until)
+    (warning,) = warnings_of(run)
+    assert warning.startswith("nothing succeeded during the faults")
+    assert f"warning: {warning}" in hearsay_here("check", run.path).stdout
+    assert json.loads(run.verdict.read_text())["warnings"] == [warning]
+    assert warning in run.report.read_text(encoding="utf-8")

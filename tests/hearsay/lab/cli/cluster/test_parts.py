@@ -1,0 +1,94 @@
+"""Tests that start ``hearsay cluster node`` and ``gateway`` separately, as in two terminals."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import signal
+import ssl
+import subprocess
+from collections.abc import Mapping
+from contextlib import ExitStack, closing
+from itertools import takewhile
+from pathlib import Path
+
+import httpx
+import pytest
+
+from hearsay.system_under_test.gossip_raft.runtime.cluster import ReservedPort
+from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, LOOPBACK
+from tests.hearsay.cli.hearsay import command, hearsay_here
+from tests.hearsay.lab.cli.cluster.test_up import STOP_TIMEOUT_S, children_of
+from tests.processes import TIMEOUT_S, eventually
+
+TLS = {"tls": {"directory": "certificates"}}
+
+
+def configure(folder: Path, addresses: list[str], more: Mapping[str, object]) -> None:
+    nodes = {f"n{number}": {"address": address} for number, address in enumerate(addresses)}
+    (folder / FILE_NAME).write_text(json.dumps({"cluster": "parts", "nodes": nodes, **more}))
+
+
+def greeting(part: subprocess.Popen[str]) -> str:
+    """Return what a node or gateway process prints while it starts, until it mentions Ctrl-C."""
+    assert part.stdout is not None
+    return "".join(takewhile(lambda line: "Ctrl-C" not in line, part.stdout))
+
+
+@pytest.mark.live
+def test_parts_on_different_hosts_form_a_cluster(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+
+        def start(*arguments: str) -> subprocess.Popen[str]:
+            typed = command("cluster", *arguments)
+            part = subprocess.Popen(typed, cwd=tmp_path, stdout=subprocess.PIPE, text=True)
+            stack.enter_context(part)
+            stack.callback(part.kill)
+            return part
+
+        port = stack.enter_context(closing(ReservedPort()))
+        hosts = [port.address.replace(LOOPBACK, f"127.0.0.{n}") for n in (2, 3, 4)]
+        configure(tmp_path, hosts, {**TLS, "gateway": {"address": "127.0.0.5:0"}})
+        n0, n1, gateway = start("node", "n0"), start("node", "n1"), start("gateway")
+        assert "starts as a new node" in greeting(n0)
+        assert hosts[1] in greeting(n1)
+        url = greeting(gateway).split()[-1]
+        keys = tmp_path / "certificates"
+        context = ssl.create_default_context(cafile=keys / "ca.pem")
+        context.load_cert_chain(keys / "_clients.pem", keys / "_clients.key")
+        with httpx.Client(verify=context, timeout=TIMEOUT_S, trust_env=False) as http:
+            eventually(lambda: http.post(f"{url}/put_all", json=[{"a": 1}]).status_code == 200)
+            assert http.get(f"{url}/log", headers={"Host": "evil.example"}).status_code == 421
+
+        (keys / "ca.key").unlink()
+        assert "copies the others' data before it votes" in greeting(start("node", "n2"))
+        n0.send_signal(signal.SIGINT)
+        assert n0.wait(STOP_TIMEOUT_S) == 0
+        os.kill(children_of(n1.pid)[0], signal.SIGKILL)
+        assert n1.wait(STOP_TIMEOUT_S) == 4
+
+    shutil.rmtree(tmp_path / "cluster-data" / "n0")
+    done = hearsay_here("cluster", "node", "n0", cwd=tmp_path)
+    assert done.returncode == 2
+    assert "--rebuild restores them" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("typed", "address", "more", "said"),
+    [
+        ("node n7", "127.0.0.1:2", {}, "'n7' is not one of n0, n1"),
+        ("node n1", "127.0.0.1:2", {"members": ["n0"]}, "hearsay cluster add n1"),
+        ("gateway", "127.0.0.1:2", {}, "gateway: is missing"),
+        ("node n0", "db.example:2", {}, 'n1.address: must be on 127.0.0.1 unless "tls" is set'),
+        ("node n0", "db.example:2", TLS, "n0.address: other machines cannot connect to 127.0.0.1"),
+    ],
+)
+def test_a_part_that_cannot_work_is_refused(
+    tmp_path: Path, typed: str, address: str, more: Mapping[str, object], said: str
+) -> None:
+    configure(tmp_path, ["127.0.0.1:1", address], more)
+    done = hearsay_here("cluster", *typed.split(), cwd=tmp_path)
+    assert done.returncode == 2
+    assert said in done.stderr
+    assert [path.name for path in tmp_path.iterdir()] == [FILE_NAME]

@@ -1,0 +1,67 @@
+"""Tests of ``hearsay replay --until``: it tries futures of a run, and refuses bad arguments."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.lab.cli.futures import try_futures
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
+from hearsay.runs.provenance import record_of
+from hearsay.runs.store import RunDirectory, RunStore
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.stored import store_run
+
+BAD_SEED = 4
+"""The seed of a future in which the leader commits without a majority, and is then cut off."""
+
+
+def stored(store: Path) -> RunDirectory:
+    """Store a simulated run that passes, although its nodes have the bug ``minority-commit``."""
+    given = {"workload": "register", "nodes": 3, "faults": ("partition", "kill"), "time_s": 5.0}
+    plan = draw_plan(2, {**given, "rate_hz": 50.0, "bug": "minority-commit"})
+    return store_run(store, simulate(plan))
+
+
+def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> None:
+    run = stored(tmp_path)
+    seeds = f"{BAD_SEED - 1}..{BAD_SEED}"
+    here = ("--jobs", "1", "--store", tmp_path)
+    done = hearsay_here("replay", run.path.name, "--until", "3.2", "--then", seeds, *here)
+    assert done.returncode == ExitCode.INVALID, done
+    assert "1 of 2 futures that branch off at 3.2 s fail: commit rule 1" in done.stdout
+    (command,) = re.findall("repeat  hearsay (.*)", done.stdout)
+    failed = RunStore(tmp_path).find("latest-failed")
+
+    again = hearsay_here(*shlex.split(command), *here)
+    repeated = RunStore(tmp_path).find("latest-failed")
+    assert again.stdout.splitlines()[0] == done.stdout.splitlines()[0]
+    assert repeated.path != failed.path
+    assert repeated.journal.read_bytes() == failed.journal.read_bytes()
+
+    exactly = hearsay_here("replay", failed.path.name, "--store", tmp_path)
+    assert f"The journal is identical to that of {failed.path.name}." in exactly.stdout
+
+
+def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
+    run = stored(tmp_path).path.name
+    for until_s, then, problem in (
+        (60.0, "0", r"--until: .* ends after \d+\.\d+ s"),
+        (3.0, "9..1", "--then: .* is an empty range"),
+        (None, "0", "--then: needs --until"),
+    ):
+        with pytest.raises(BadInput, match=problem):
+            try_futures(run, tmp_path, (), until_s=until_s, then=then, jobs=1)
+
+
+def test_a_live_run_has_no_other_futures(tmp_path: Path) -> None:
+    config = draw_plan(1, {"time_s": 5.0}).config
+    run = RunStore(tmp_path).create(record_of(config, "hearsay run --seed 1", (), 17))
+    with pytest.raises(BadInput, match=f"hearsay replay {run.path.name} --simulated"):
+        try_futures("latest", tmp_path, (), until_s=1.0, then=None, jobs=1)

@@ -1,0 +1,108 @@
+"""Tests of ``hearsay simulate``: its progress output, and stopping before the last seed."""
+
+from __future__ import annotations
+
+import re
+import signal
+import subprocess
+from dataclasses import replace
+from io import StringIO
+from pathlib import Path
+from typing import Final
+
+import pytest
+from rich.console import Console
+
+from hearsay.cli.words import SCREEN_ROWS
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.quantities import counted
+from hearsay.lab.cli.simulate import JudgedSeed, SeedTotals, remark_on_one_seed, show
+from hearsay.lab.exploration.explorers import Trial
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.runs.store import RunStore
+from tests.hearsay.cli.hearsay import command, hearsay
+from tests.processes import ROOT, TIMEOUT_S
+
+PLAN: Final = draw_plan(0, {})
+FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")
+"""Options with which a run fails quickly, whatever its seed."""
+VALID: Final = JudgedSeed(
+    seed=0,
+    code=ExitCode.VALID,
+    verdict="valid",
+    sentence="Valid",
+    run=None,
+    command="",
+    steps=1,
+    virtual_ns=1,
+    ops=1,
+    faults={},
+    reasons=(),
+    states=frozenset(),
+)
+
+
+@pytest.mark.deep
+def test_who_breaks_it_off_twice_is_told_what_was_judged_all_the_same(tmp_path: Path) -> None:
+    # SIGINT can arrive twice when somebody interrupts the whole process group.
+    process = subprocess.Popen(
+        command(
+            "simulate",
+            "--seeds",
+            "0..99999",
+            "--failures",
+            "1000",
+            "--jobs",
+            "2",
+            *FAILING,
+            "--store",
+            tmp_path,
+        ),
+        cwd=ROOT,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+    assert process.stdout is not None
+    try:
+        first = process.stdout.readline()
+        assert first.startswith("seed "), "a seed that fails is told of at once"
+        process.send_signal(signal.SIGINT)
+        process.send_signal(signal.SIGINT)
+        said = process.stdout.read()
+        assert process.wait(TIMEOUT_S) == ExitCode.INVALID
+    finally:
+        process.kill()
+        process.communicate()
+    assert re.search(r"\d seeds?: ", said)
+    assert "interrupted" in said
+
+
+def test_no_run_is_left_half_judged_when_enough_have_failed(tmp_path: Path) -> None:
+    # Several runs may be under way when the last failure comes.
+    done = hearsay(
+        *("simulate", "--seeds", "0..99999", "--jobs", "2", "--failures", "1"),
+        *(*FAILING, "--keep", "--store", tmp_path),
+    )
+    assert done.returncode == ExitCode.INVALID, done
+    runs = list(RunStore(tmp_path).runs())
+    assert 1 <= len(runs) < 99999
+    assert f"{counted(len(runs), 'seed')}: " in done.stdout
+    assert all(run.verdict.exists() for run in runs)
+    screen = done.stdout.splitlines()[-SCREEN_ROWS:]
+    assert any(" invalid; the first is seed " in line for line in screen)
+    assert any("Rule broken at" in line for line in screen)
+    assert [line.split()[0] for line in screen[-2:]] == ["report", "repeat"]
+
+
+def test_who_types_a_number_is_told_that_it_is_one_seed() -> None:
+    said = "This runs only the seed 5; --seeds 0..4 runs 5 seeds."
+    assert remark_on_one_seed("5") == said
+    assert [remark_on_one_seed(text) for text in ("0", "1", "5..5", "0..4")] == [""] * 4
+
+
+def test_without_a_terminal_it_tells_how_far_it_is() -> None:
+    said = StringIO()
+    results = ((Trial(seed, PLAN), replace(VALID, seed=seed)) for seed in range(1_000))
+    assert not show(Console(file=said), results, 1_000, SeedTotals())
+    tenths = [f"{number:,} of 1,000 seeds: {number:,} valid" for number in range(100, 1_001, 100)]
+    assert said.getvalue().splitlines() == tenths

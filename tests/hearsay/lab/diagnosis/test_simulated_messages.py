@@ -1,0 +1,92 @@
+"""Capturing a run's messages does not change the run, and the messages match the nodes' traces."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.histories.call import Ok, Read
+from hearsay.histories.cluster.trace import SourceChosen
+from hearsay.lab.cluster.client_log import by_operation
+from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
+from hearsay.lab.diagnosis.simulated_messages import AROUND_NS, CapturedMessages, capture
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import Simulated, simulate
+from hearsay.report.messages import CLIENTS
+from hearsay.workloads.catalogue import workload
+
+PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
+MOMENT = 3_000_000_000
+
+
+@pytest.fixture(scope="module")
+def heard() -> tuple[Simulated, CapturedMessages]:
+    return capture(PLAN, [MOMENT])
+
+
+def test_listening_changes_nothing(heard: tuple[Simulated, CapturedMessages]) -> None:
+    alone = simulate(PLAN)
+    assert heard[0].events == alone.events
+    assert heard[0].traces == alone.traces
+
+
+def test_messages_near_the_moment_are_heard_and_no_others(
+    heard: tuple[Simulated, CapturedMessages],
+) -> None:
+    arrows = heard[1].arrows()
+    assert {arrow.kind for arrow in arrows} >= {"client", "entries", "gossip"}
+    assert all(abs(arrow.departed - MOMENT) <= AROUND_NS for arrow in arrows)
+    assert all(arrow.arrived is None or arrow.arrived > arrow.departed for arrow in arrows)
+    nodes = {"n0", "n1", "n2"}
+    assert {arrow.source for arrow in arrows} | {arrow.target for arrow in arrows} == {
+        CLIENTS,
+        *nodes,
+    }
+
+
+def test_every_pull_goes_to_the_source_that_the_node_recorded(
+    heard: tuple[Simulated, CapturedMessages],
+) -> None:
+    simulated, captured = heard
+    pulls = [
+        arrow
+        for arrow in captured.arrows()
+        if arrow.kind == "entries" and arrow.text.startswith("PullEntries")
+    ]
+    assert pulls
+    for pull in pulls:
+        chosen = [
+            event for event in simulated.traces[pull.source] if isinstance(event, SourceChosen)
+        ]
+        before = [event.source for event in chosen if event.at < pull.departed]
+        # Within one instant a node may ask one source and choose another.
+        meanwhile = [event.source for event in chosen if event.at == pull.departed]
+        assert pull.target in {*before[-1:], *meanwhile}
+
+
+def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
+    heard: tuple[Simulated, CapturedMessages],
+) -> None:
+    history = heard[0].history()
+    routes = routes_from_attempts(by_operation(history, heard[1].attempts))
+    answered = [op.index for op in history.ops if isinstance(op.outcome, Ok)]
+    assert answered
+    assert all("answered" in routes[index] for index in answered)
+
+
+def test_traces_tell_where_a_write_was_acknowledged(
+    heard: tuple[Simulated, CapturedMessages],
+) -> None:
+    simulated, captured = heard
+    history, config = simulated.history(), PLAN.config
+    writes = writes_of(history, workload(config.workload))
+    told = routes_from_traces(config, history, simulated.traces, writes)
+    seen = routes_from_attempts(by_operation(history, captured.attempts))
+    assert len(told) == len(history.ops)
+    for op in history.ops:
+        contact = told[op.index].split()[1]
+        assert seen[op.index].startswith(f"{contact} ")
+        if isinstance(op.call, Read):
+            assert "acknowledged" not in told[op.index]
+        elif isinstance(op.outcome, Ok):
+            node = told[op.index].split("acknowledged by ")[1].split()[0]
+            assert f"{node} answered" in seen[op.index]

@@ -1,0 +1,101 @@
+"""A run that is aimed at a given bug gets the faults and settings that trigger this bug."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.lab.exploration.bug_hunt import CORRECT, HuntBudget, hunt, plan_of
+from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, OVERLAPPING, QUIET_HZ
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.promises import promises_of
+from hearsay.lab.simulated.run import Plan
+from hearsay.nemesis.fault import kind_of
+from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
+from hearsay.system_under_test.names import PPM
+from tests.sampling import deep_after
+
+SEEDS = range(12)
+
+
+def plans(*needs: Need) -> list[Plan]:
+    return [draw_plan(seed, {}, needs) for seed in SEEDS]
+
+
+@pytest.mark.parametrize("need", FAULTS_FOR, ids=lambda need: need.name)
+def test_the_faults_that_are_needed_are_planned(need: Need) -> None:
+    kinds = {kind_of(step.fault) for plan in plans(need) for step in plan.schedule.steps}
+    assert len(kinds - {"heal-all"}) >= 1
+    assert all(set(FAULTS_FOR[need]) == set(plan.config.faults) for plan in plans(need))
+
+
+def test_peace_is_such_that_promises_of_time_can_be_judged() -> None:
+    for plan in plans(Need.PEACE, Need.CRASH):
+        patience = promises_of(plan.world).patience
+        assert patience is not None
+        longest = max(step.duration_ns for step in plan.schedule.steps)
+        assert longest >= patience.elect
+
+
+def test_clocks_run_apart_by_no_more_than_nodes_are_told() -> None:
+    for plan in plans(Need.CLOCK_DRIFT, Need.LEASE_READS):
+        allowed = plan.world.node["clock_drift_max_ppm"]
+        drift = plan.world.clock.drift_max_ppm
+        assert isinstance(allowed, int)
+        assert drift > 0
+        assert (PPM + drift) * PPM <= (PPM - drift) * (PPM + allowed)
+
+
+def test_limits_are_small_where_they_are_to_be_reached() -> None:
+    for plan in plans(Need.OVERLOAD, Need.PARTITION):
+        assert promises_of(plan.world).backlog_max is not None
+        limit, batch = plan.world.network.entries_bytes_max, plan.world.node["batch_bytes_max"]
+        assert isinstance(batch, int)
+        assert limit is not None
+        assert limit > batch
+    assert all(plan.world.forwarding for plan in plans(Need.GATEWAY))
+    assert all(plan.world.node["children_max"] == 1 for plan in plans(Need.CHAINS))
+
+
+def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
+    assert {plan.config.rate_hz for plan in plans(Need.QUIET, Need.FLAPPING)} == {QUIET_HZ}
+    overlapping = plans(Need.OVERLAP, Need.FLAPPING)
+    assert {plan.config.at_once for plan in overlapping} == {OVERLAPPING}
+    assert {plan.config.at_once for plan in plans(Need.FLAPPING)} == {1}
+
+
+@pytest.mark.parametrize(
+    ("bug", "checker"),
+    deep_after(
+        1,
+        [
+            ("old-news-postpones", "availability: no leader"),
+            ("same-timeout", "availability: election time-outs are not random"),
+            ("wraps-empty-anew", "raft: log matching"),
+            ("unbounded-queue", "backlog: unbounded backlog"),
+            ("believes-failed-sync", "liveness: forgets"),
+            ("forwards-as-new", "linearizable: nonlinearizable"),
+            ("partial-transaction", "transactions: G1a"),
+        ],
+    ),
+)
+def test_bugs_that_only_a_suspicion_shows_are_caught(bug: str, checker: str) -> None:
+    found: set[str] = set()
+    for number in range(3):
+        one = hunt(bug, number, HuntBudget(runs_max=40, seconds_max=1e9), lambda: 0.0, Budget)
+        assert one.caught
+        found.update(one.found)
+        if checker in found:
+            return
+    raise AssertionError(f"{checker} is not among {found}")
+
+
+def test_correct_nodes_get_by_turns_what_every_bug_needs() -> None:
+    for number, mutant in enumerate(CATALOGUE.values()):
+        plan = plan_of(number, None, guided=True)
+        alike = plan_of(number, mutant, guided=True)
+        assert plan.world == alike.world
+        assert plan.schedule == alike.schedule
+        assert plan.config.bug is None
+    assert CORRECT not in CATALOGUE

@@ -1,0 +1,112 @@
+"""A stored live run can be repeated live, or as a simulated run that makes the same calls."""
+
+from __future__ import annotations
+
+from itertools import islice
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.errors import BadInput
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.cluster.event import Invoked, Opened
+from hearsay.histories.journal import JournalWriter, read_journal
+from hearsay.histories.op import Nanos
+from hearsay.lab.shrinking.from_live_run import plan_from_live_run, worlds
+from hearsay.lab.simulated.run import simulate
+from hearsay.runs.store import RunDirectory, RunStore
+from tests.hearsay.cli.hearsay import caught_live, hearsay, hearsay_here
+
+pytestmark = pytest.mark.live
+
+
+@pytest.fixture(scope="module")
+def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Make a store with one live run that is invalid."""
+    path = tmp_path_factory.mktemp("store")
+    caught_live(path, "--bug", "stale-read", "--time", "6", "--faults", "pause", "--seed", "4")
+    return path
+
+
+@pytest.fixture(scope="module")
+def live(store: Path) -> RunDirectory:
+    (run,) = RunStore(store).runs()
+    return run
+
+
+def calls_of(run: RunDirectory) -> list[tuple[int, object]]:
+    events = read_journal(run.journal).events
+    return [(event.time, event.call) for event in events if isinstance(event, Invoked)]
+
+
+def test_the_closest_simulated_run_makes_the_calls_of_the_live_one(live: RunDirectory) -> None:
+    plan = plan_from_live_run(live, live.read_record())
+    assert plan.script is not None
+    asked = [(call.at_ns, call.call) for call in plan.script.calls]
+    assert len(asked) > 20
+    late = calls_of(live)[0][0] - asked[0][0]
+    assert [(time + late, call) for time, call in asked] == calls_of(live)[: len(asked)]
+    simulated = [event for event in simulate(plan).events if isinstance(event, Invoked)]
+    made = [event.call for event in simulated[: len(asked)]]
+    assert sorted(map(repr, made)) == sorted(repr(call) for _, call in asked)
+
+
+def test_a_live_run_may_take_any_time_to_begin(live: RunDirectory, tmp_path: Path) -> None:
+    slow = RunDirectory(tmp_path)
+    slow.schedule.write_bytes(live.schedule.read_bytes())
+    opened, *events = read_journal(live.journal).events
+    assert isinstance(opened, Opened)
+    with JournalWriter(slow.journal, opened) as journal:
+        for event in events:
+            assert not isinstance(event, Opened)
+            journal.write(replace(event, time=Nanos(event.time + 60 * 10**9)))
+    record = live.read_record()
+    assert plan_from_live_run(slow, record).script == plan_from_live_run(live, record).script
+
+
+def test_other_worlds_differ_in_their_luck_only(live: RunDirectory) -> None:
+    first, second, third = islice(worlds(plan_from_live_run(live, live.read_record())), 3)
+    assert len({first.config.seed, second.config.seed, third.config.seed}) == 3
+    assert first.script == second.script == third.script
+    assert first.schedule == second.schedule
+
+
+@pytest.mark.deep
+def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
+    store: Path, live: RunDirectory
+) -> None:
+    again = hearsay("replay", live.path, "--store", store)
+    assert again.returncode == ExitCode.INVALID, again
+    latest = RunStore(store).find("latest")
+    assert latest.path != live.path
+    assert latest.schedule.read_bytes() == live.schedule.read_bytes()
+    assert latest.read_record().config == live.read_record().config
+    assert latest.read_record().world is None
+
+    simulated = hearsay("replay", live.path, "--simulated", "--store", store)
+    assert simulated.returncode == ExitCode.INVALID, simulated
+    exact = RunStore(store).find("latest")
+    assert exact.read_record().world is not None
+    repeated = hearsay("replay", exact.path, "--store", store)
+    assert "The journal is identical" in repeated.stdout
+
+    shrunk = hearsay("shrink", live.path, "--seconds", "20", "--store", store)
+    assert shrunk.returncode == ExitCode.INVALID, shrunk
+    assert len(calls_of(RunStore(store).find("latest"))) <= 12
+
+
+def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
+    options = ("--seeds", "1", "--time", "5", "--jobs", "1", "--keep", "--store", tmp_path)
+    kept = hearsay_here("simulate", *options)
+    assert kept.returncode in {ExitCode.VALID, ExitCode.INCONCLUSIVE}
+    done = hearsay_here("replay", "latest", "--simulated", "--store", tmp_path)
+    assert done.returncode == ExitCode.BAD_INPUT
+    assert "is already a simulated run" in done.stderr
+
+
+def test_what_cannot_be_simulated_is_said(live: RunDirectory) -> None:
+    record = live.read_record()
+    own = replace(record, config=replace(record.config, system="store.py"))
+    with pytest.raises(BadInput, match=r"tested store\.py, but only Hearsay's own cluster"):
+        plan_from_live_run(live, own)

@@ -1,0 +1,77 @@
+"""A simulated run that continues with another seed has the same past, but another future."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Invalid, Valid, Verdict
+from hearsay.histories.cluster.event import Opened
+from hearsay.histories.journal import encode_event
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import Simulated, branched, simulate
+from hearsay.system_under_test.names import SECOND
+from tests.hearsay.lab.simulated.determinism import lines
+
+MOMENT: Final = 3 * SECOND
+SMALL: Final = {
+    "workload": "register",
+    "nodes": 3,
+    "faults": ("partition", "kill"),
+    "time_s": 6.0,
+    "rate_hz": 50.0,
+}
+
+
+def past(simulated: Simulated, until: int = MOMENT) -> list[bytes]:
+    """Return what happened before ``until``: the lines of the journal, and then the traces."""
+    told = [e for e in simulated.events if isinstance(e, Opened) or e.time < until]
+    traced = [e for events in simulated.traces.values() for e in events if e.at < until]
+    return [*map(encode_event, told), *map(encode_event, traced)]
+
+
+def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
+    for seed in range(2 * depth):  # Seeds vary the workload, faults and number of nodes.
+        plan = draw_plan(seed, {"time_s": 5.0})
+        first, one, other = (
+            simulate(plan),
+            simulate(branched(plan, MOMENT, 1)),
+            simulate(branched(plan, MOMENT, 2)),
+        )
+        assert past(first) == past(one) == past(other)
+        assert len(past(first)) > 50
+        assert len({tuple(lines(simulated)) for simulated in (first, one, other)}) == 3
+
+
+def test_the_same_seed_gives_the_same_future() -> None:
+    plan = branched(draw_plan(0, SMALL), MOMENT, 7)
+    assert list(lines(simulate(plan))) == list(lines(simulate(plan)))
+
+
+def test_a_future_can_branch_again_later_or_earlier() -> None:
+    plan = draw_plan(0, SMALL)
+    future = branched(plan, MOMENT, 7)
+    later = branched(future, MOMENT + SECOND, 8)
+    assert past(simulate(later), MOMENT + SECOND) == past(simulate(future), MOMENT + SECOND)
+    assert branched(later, MOMENT - SECOND, 9) == branched(plan, MOMENT - SECOND, 9)
+
+
+@pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.deep)])
+def test_correct_nodes_have_no_failing_future(futures: int) -> None:
+    plan = draw_plan(2, {**SMALL, "time_s": 4.5})
+    for seed in range(futures):
+        verdict = simulate(branched(plan, MOMENT, seed)).verdict(Budget())
+        assert isinstance(verdict, Valid), f"seed {seed}"
+
+
+def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
+    plan = draw_plan(2, {**SMALL, "bug": "minority-commit"})
+    assert isinstance(simulate(plan).verdict(Budget()), Valid)
+    kinds: set[type[Verdict]] = set()
+    for seed in range(40):
+        kinds.add(type(simulate(branched(plan, MOMENT, seed)).verdict(Budget())))
+        if kinds == {Valid, Invalid}:
+            return
+    pytest.fail(f"all futures are alike: {kinds}")

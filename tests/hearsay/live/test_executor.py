@@ -1,0 +1,151 @@
+"""A call gets an outcome even if it never returns; a fault whose node is gone is noted."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Self, cast
+
+import pytest
+
+from hearsay.driver.driver import Driver, FaultTime
+from hearsay.driver.options import DriverOptions
+from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Write
+from hearsay.histories.cluster.event import FaultBegan, Note, Settled, Wait
+from hearsay.histories.history import History
+from hearsay.histories.journal import Journal, JournalWriter, read_journal
+from hearsay.histories.op import Nanos, ProcessId
+from hearsay.histories.pairing import history_of
+from hearsay.live.executor import LiveRun
+from hearsay.nemesis.fault import HealAll, Kill
+from hearsay.nemesis.schedule import Schedule, Timed
+from hearsay.nemesis.target import Leader
+from hearsay.system_under_test import names
+from hearsay.system_under_test.names import MS
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.systems.base import DeathWatch
+from hearsay.wall_clock import RunClock
+from hearsay.workloads.generators.base import Sequence
+
+
+class Client:
+    """A client whose calls raise ``error()``, or are answered if ``error`` is ``None``."""
+
+    opened = closed = 0
+    asked = "n0"
+
+    def __init__(self, error: Callable[[], BaseException] | None) -> None:
+        self._error = error
+        Client.opened += 1
+
+    async def call(self, call: Call) -> Outcome:
+        del call
+        if self._error is not None:
+            raise self._error()
+        return Ok()
+
+    async def close(self) -> None:
+        Client.closed += 1
+
+
+class System:
+    """A fake system on which every action succeeds immediately, except that killing may fail."""
+
+    nodes = (names.NodeId("n0"),)
+
+    def __init__(self, error: Callable[[], BaseException] | None) -> None:
+        self.on_death: DeathWatch | None = None
+        self._error = error
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        pass
+
+    def client(self, process: ProcessId, contact: int) -> Client:
+        del process, contact
+        return Client(self._error)
+
+    async def leader(self) -> names.NodeId | None:
+        return self.nodes[0]
+
+    async def kill(self, node: names.NodeId) -> None:
+        raise ProcessFailed(f"{node} is not running")
+
+    async def start(self, node: names.NodeId) -> None:
+        del node
+
+    async def unreachable(self) -> str | None:
+        return None
+
+    async def settled(self, seconds: float) -> tuple[bool, str, tuple[Wait, ...]]:
+        del seconds
+        return True, "at rest", ()
+
+
+class Watcher:
+    def saw(self, event: object) -> None:
+        pass
+
+    def entered(self, phase: object, over: object) -> None:
+        pass
+
+
+async def campaign(
+    path: Path, calls: list[Call], error: Callable[[], BaseException] | None
+) -> tuple[Journal, History]:
+    driver = Driver(
+        DriverOptions(
+            concurrency=1,
+            nodes_count=1,
+            time_limit=Nanos(200 * MS),
+            operation_timeout=Nanos(50 * MS),
+            recovery_max=Nanos(50 * MS),
+        ),
+        Sequence(tuple(calls)),
+        lambda _: Sequence((Write("last", 1),)),
+        [FaultTime(Nanos(0), Nanos(MS))],
+    )
+    kill = Timed(at_ns=names.Nanos(0), duration_ns=names.Nanos(MS), fault=Kill(Leader()))
+    heal = Timed(at_ns=names.Nanos(MS), duration_ns=names.Nanos(0), fault=HealAll())
+    with JournalWriter(path) as journal:
+        live = LiveRun(
+            driver=driver,
+            system=System(error),
+            schedule=Schedule(steps=(kill, heal)),
+            journal=journal,
+            clock=RunClock(),
+            rng=random.Random(1),
+            watcher=cast("Any", Watcher()),
+        )
+        assert await live.run() is None
+    read = read_journal(path)
+    return read, history_of(read)
+
+
+async def test_an_exception_of_our_own_client_ends_the_run(tmp_path: Path) -> None:
+    with pytest.raises(KeyError):
+        await campaign(tmp_path / "j", [Write("k", 1)], KeyError)
+
+
+async def test_a_client_that_is_cancelled_leaves_its_call_indeterminate(tmp_path: Path) -> None:
+    _, history = await campaign(tmp_path / "j", [Write("k", 1)], asyncio.CancelledError)
+    assert isinstance(history.ops[0].outcome, Indeterminate)
+
+
+async def test_every_client_that_is_opened_is_closed(tmp_path: Path) -> None:
+    Client.opened = Client.closed = 0
+    await campaign(tmp_path / "j", [Write("k", 1), Write("k", 2)], asyncio.CancelledError)
+    assert Client.opened == Client.closed > 2
+
+
+async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path: Path) -> None:
+    journal, history = await campaign(tmp_path / "j", [Write("k", 1)], None)
+    notes = [event.text for event in journal.events if isinstance(event, Note)]
+    assert any("fault 0 failed" in text and "n0 is not running" in text for text in notes)
+    assert not any(isinstance(event, FaultBegan) for event in journal.events)
+    assert all(isinstance(op.outcome, Ok) for op in history.ops)
+    assert [event.settled for event in journal.events if isinstance(event, Settled)] == [True]

@@ -1,0 +1,35 @@
+"""Ctrl-C shuts a live run down cleanly, even if it is pressed twice."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from typing import cast
+
+from hearsay.live.executor import LiveRun
+from hearsay.live.run import _interruptible
+
+
+class _Run:
+    """A fake run that sends itself SIGINT, and then waits for ``interrupt`` to be called."""
+
+    def __init__(self) -> None:
+        self._reason = asyncio.get_running_loop().create_future()
+
+    def interrupt(self, reason: str) -> None:
+        self._reason.set_result(reason)
+
+    async def run(self) -> str:
+        signal.raise_signal(signal.SIGINT)
+        return str(await self._reason)
+
+
+def test_a_second_signal_does_not_disturb_the_nodes_that_are_ending() -> None:
+    async def run() -> str | None:
+        problem = await _interruptible(cast("LiveRun", _Run()))
+        signal.raise_signal(signal.SIGINT)
+        return problem
+
+    before = signal.getsignal(signal.SIGINT)
+    assert asyncio.run(run()) == "interrupted"
+    assert signal.getsignal(signal.SIGINT) is before

@@ -1,0 +1,286 @@
+"""Faults take effect on a live cluster, and can be healed.
+
+All tests share one cluster, because its nodes take long to start. Each leaves it healed.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+
+from hearsay.histories.call import Write
+from hearsay.histories.op import ProcessId
+from hearsay.lab.cluster.system import LiveSystem
+from hearsay.nemesis.fault import (
+    BumpClock,
+    CrashAt,
+    DriftClock,
+    FailSync,
+    Fault,
+    FillDisk,
+    FlipBit,
+    Kill,
+    LoseDisk,
+    LosePower,
+    Pause,
+    ReadOnlyDisk,
+    RemoveNode,
+    ReplaceNode,
+    SkewClock,
+    SlowDisk,
+    StrobeClock,
+    TearLog,
+    Terminate,
+    TransferLeadership,
+    kind_of,
+)
+from hearsay.nemesis.inject import check_supported, heal_all, inject, undo
+from hearsay.nemesis.target import All, Follower, Leader, Named
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.control import Moment, Reconfigurable
+from hearsay.system_under_test.names import MS, SECOND, Nanos, NodeId
+from hearsay.wall_clock import RunClock, deadline_after, pause
+from hearsay.workloads.catalogue import workload
+
+pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module")]
+
+SETTLED_S = 60.0
+
+
+class Watched:
+    """A live cluster, and what its nodes have logged."""
+
+    def __init__(self, system: LiveSystem, directory: Path) -> None:
+        self.system = system
+        self.deaths: list[str] = []
+        system.on_death = lambda node, status, lines: self.deaths.append(
+            "\n".join((node, status, *lines))
+        )
+        self._directory = directory
+        self._writes = 0
+
+    async def settle(self) -> None:
+        """Wait until all nodes have the same log, and none is recovering from a lost disk."""
+        settled, *how = await self.system.settled(SETTLED_S)
+        assert settled, how
+        over = deadline_after(SETTLED_S)
+        while any(r.recovering for s in (await self.system.statuses()).values() for r in s.records):
+            assert not over(), "somebody never recovers"
+            await self.write()
+
+    async def write(self) -> None:
+        """Make one write, which may well fail."""
+        self._writes += 1
+        client = self.system.client(ProcessId(self._writes), self._writes % 3)
+        try:
+            await client.call(Write("k", self._writes))
+        finally:
+            await client.close()
+
+    def log(self, node: NodeId) -> str:
+        return (self._directory / node / "server.log").read_text()
+
+    async def says(self, node: NodeId, text: str, times: int = 1) -> None:
+        """Keep making writes until ``node`` has logged ``text`` as often as ``times`` says."""
+        over = deadline_after(SETTLED_S)
+        while self.log(node).count(text) < times:
+            assert not over(), f"{node} never says {text!r}:\n{self.log(node)}"
+            await self.write()
+
+    async def answers(self, node: NodeId) -> bool:
+        return node in await self.system.statuses()
+
+    async def has_all_voters(self) -> bool:
+        """Return whether every node counts all nodes among the voters."""
+        statuses = await self.system.statuses()
+        return all(set(s.membership.voters) == set(self.system.nodes) for s in statuses.values())
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def shared(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Watched]:
+    nodes = tmp_path_factory.mktemp("run") / "nodes"
+    config = RunOptions(nodes=3, seed=1)
+    async with LiveSystem(config, workload("register"), nodes, random.Random(1)) as system:
+        cluster = Watched(system, nodes)
+        await cluster.settle()
+        for _ in range(5):
+            await cluster.write()
+        yield cluster
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def cluster(shared: Watched) -> AsyncIterator[Watched]:
+    """Give the cluster to a test; heal it afterwards, and check that no node died by itself."""
+    yield shared
+    await heal_all(shared.system)
+    await shared.settle()
+    assert shared.deaths == []
+
+
+ENDING = (
+    (Kill(Follower()), ""),
+    (Terminate(Leader()), "received a signal to stop"),
+    (LosePower(Leader()), "received a fault command"),
+    (LosePower(Follower(), torn=True), "received a fault command"),
+    (TearLog(Leader()), ""),
+    (FlipBit(Follower()), ""),
+    (LoseDisk(Leader()), ""),
+    (CrashAt(Leader(), Moment.PERSISTED), "received a fault command"),
+    (CrashAt(Follower(), Moment.SEND, 3), "received a fault command"),
+    (ReadOnlyDisk(Leader()), "Read-only file system"),
+    (FailSync(Follower()), "Input/output error"),
+)
+FOUND = {
+    "tear-log": "cut an unfinished record off",
+    "flip-bit": "fetching the data",
+    "lose-disk": "fetching the data",
+}
+
+
+async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watched) -> None:
+    system = cluster.system
+    check_supported([fault for fault, _ in ENDING], system)
+    for fault, last_words in ENDING:
+        injected = await inject(fault, system, random.Random(1))
+        (node,) = injected.nodes
+        over = deadline_after(SETTLED_S)
+        while await cluster.answers(node):
+            assert not over(), f"{node} lives on after {fault}"
+            await cluster.write()
+        assert last_words in cluster.log(node)
+        found = FOUND.get(kind_of(fault), "started")
+        before = cluster.log(node).count(found)
+        undone = await undo(injected, system)
+        assert node in undone.words
+        assert undone.effect, undone
+        assert await cluster.answers(node)
+        await cluster.says(node, found, before + 1)
+        await cluster.settle()
+
+
+async def test_a_crash_right_before_it_is_cancelled_is_no_death(cluster: Watched) -> None:
+    node = NodeId("n1")
+    process = cluster.system._processes.nodes[node]
+    await process.crash_at(Moment.SEND, 1)
+    while process.running:  # Poll, to notice the exit before it is reported as a death.
+        await pause(0)
+    assert await process.let_live()
+    await cluster.system.start(node)
+
+
+async def test_a_paused_process_can_be_told_something_and_obeys_when_it_goes_on(
+    cluster: Watched,
+) -> None:
+    system, rng = cluster.system, random.Random(1)
+    drifting = await inject(SkewClock(Named((NodeId("n1"),)), 5 * SECOND), system, rng)
+    paused = await inject(Pause(Named((NodeId("n1"),))), system, rng, [drifting])
+    assert not await cluster.answers(NodeId("n1"))
+    await undo(drifting, system)
+    await undo(paused, system)
+    await cluster.settle()
+    assert await system.clock_off_ns(NodeId("n1")) < 5 * SECOND
+
+
+async def test_clocks_are_wrong_as_told_also_after_a_new_start_and_go_on(cluster: Watched) -> None:
+    system, rng = cluster.system, random.Random(1)
+    node = NodeId("n2")  # No other test sets its clock.
+    target = Named((node,))
+    assert await system.clock_off_ns(node) == 0
+    bumped = await inject(BumpClock(target, 3 * SECOND), system, rng)
+    assert bumped.detail == "set forward by 3000 ms; its clock is off by +3,000 ms"
+    assert bumped.effect
+    killed = await inject(Kill(target), system, rng, [bumped])
+    await undo(killed, system)
+    assert await system.clock_off_ns(node) == 3 * SECOND
+    await undo(bumped, system)
+    assert await system.clock_off_ns(node) == 3 * SECOND
+    skewed = await inject(SkewClock(target, 10 * SECOND), system, rng)
+    assert await system.clock_off_ns(node) == 13 * SECOND
+    await undo(skewed, system)
+    # After the undo, the clock stands still until the skew is gone.
+    assert await system.clock_off_ns(node) < 13 * SECOND
+    await heal_all(system)
+    await inject(DriftClock(target, 1_000_000), system, rng)
+    before = await system.clock_off_ns(node)
+    await pause(0.1)
+    assert await system.clock_off_ns(node) > before
+    await heal_all(system)
+    off = await system.clock_off_ns(node)
+    assert off == await system.clock_off_ns(node)
+    strobing = await inject(StrobeClock(target, Nanos(60 * SECOND), Nanos(MS)), system, rng)
+    seen = [await system.clock_off_ns(node) for _ in range(100)]
+    assert len(set(seen)) > 2
+    await undo(strobing, system)
+
+
+async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> None:
+    system, rng = cluster.system, random.Random(1)
+    full = await inject(FillDisk(Leader()), system, rng)
+    (node,) = full.nodes
+    await cluster.says(node, "the disk is full")
+    assert await cluster.answers(node)
+    assert (await undo(full, system)).effect
+    await cluster.says(node, "there is room on the disk again")
+    await cluster.settle()
+    slow = await inject(SlowDisk(All(), Nanos(400 * MS)), system, rng)
+    clock = RunClock()
+    await cluster.write()
+    assert clock.now() >= 400 * MS
+    assert (await undo(slow, system)).effect
+
+
+async def test_a_replaced_node_comes_back_empty_and_is_a_member_again(cluster: Watched) -> None:
+    system = cluster.system
+    replaced = await inject(ReplaceNode(Follower()), system, random.Random(1))
+    (node,) = replaced.nodes
+    gone = f"{node} was removed; deleted all data on the disk"
+    assert replaced.detail == f"follower; {gone}"
+    fetching = "fetching the data from the other nodes"
+    before = cluster.log(node).count(fetching)
+    assert (await undo(replaced, system)).words == f"{node} was added"
+    await cluster.says(node, fetching, before + 1)
+    await cluster.settle()
+    assert await cluster.has_all_voters()
+
+
+@pytest.mark.parametrize("fault", [LoseDisk(All()), FlipBit(All()), ReplaceNode(All())])
+async def test_a_majority_never_loses_its_disks(cluster: Watched, fault: Fault) -> None:
+    injected = await inject(fault, cluster.system, random.Random(1))
+    assert "of the other voters would still have all data" in injected.detail
+    assert 1 <= len(await cluster.system.statuses()) <= 2
+
+
+async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) -> None:
+    system = cluster.system
+    assert isinstance(system, Reconfigurable)
+    leader = await system.leader()
+    follower = next(node for node in system.nodes if node != leader)
+    assert (await system.add(follower)).words == f"{follower} is already a member"
+    assert (await system.remove(follower)).words == f"{follower} was removed"
+    assert (await system.transfer(follower)).words == f"{follower} is not a voter"
+    assert (await system.add(follower)).words == f"{follower} was added"
+    await cluster.settle()
+    assert (await system.transfer(follower)).words == "leadership was handed over"
+    assert await system.leader() == follower
+    assert (await system.remove(NodeId("n9"))).words == "n9 is not a member"
+
+
+async def test_faults_of_membership_take_effect_and_are_healed(cluster: Watched) -> None:
+    system, rng = cluster.system, random.Random(2)
+    handed = await inject(TransferLeadership(Follower()), system, rng)
+    assert handed.detail == "follower; leadership was handed over"
+    assert (await system.leader(),) == handed.nodes
+    await cluster.settle()
+    removed = await inject(RemoveNode(Leader()), system, rng)
+    (node,) = removed.nodes
+    assert removed.detail == f"leader; {node} was removed"
+    assert (await undo(removed, system)).words == f"{node} was added"
+    await cluster.settle()
+    removed = await inject(RemoveNode(Follower()), system, rng)
+    assert "was added" in await heal_all(system)
+    await cluster.settle()
+    assert await cluster.has_all_voters()

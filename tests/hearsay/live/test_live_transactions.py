@@ -1,0 +1,65 @@
+"""Transactions against real processes, under faults."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.histories.journal import read_journal
+from hearsay.histories.pairing import history_of
+from hearsay.runs.store import RunStore
+from tests.hearsay.cli.hearsay import hearsay_here
+
+pytestmark = pytest.mark.live
+
+FAULTS = """
+[[fault]]
+at = 0.5
+lasts = 1
+kind = "impair"
+target = "leader"
+what = {condition = "calls", how = "drop-reply"}
+
+[[fault]]
+at = 2
+lasts = 0.5
+kind = "impair"
+target = "leader"
+what = {condition = "half-open"}
+
+[[fault]]
+at = 3
+lasts = 1
+kind = "isolate"
+target = "leader"
+
+[[fault]]
+at = 4.5
+lasts = 0.5
+kind = "kill"
+target = "leader"
+"""
+
+
+@pytest.mark.deep
+def test_transactions_are_strict_serializable_whatever_happens_to_the_leader(
+    tmp_path: Path,
+) -> None:
+    (tmp_path / "faults.toml").write_text(FAULTS)
+    faults = ("--schedule", tmp_path / "faults.toml", "--time", "6", "--seed", "0")
+    store = tmp_path / "runs"
+    done = hearsay_here("run", "--workload", "append", *faults, "--store", store)
+    assert done.returncode == 0, done
+    (run,) = RunStore(store).runs()
+    journal = read_journal(run.journal)
+    assert history_of(journal).observations() > 50
+    kinds = {e.fault: e.kind for e in journal.events if isinstance(e, FaultBegan)}
+    did = {kinds[e.fault]: e.evidence for e in journal.events if isinstance(e, FaultEnded)}
+    assert set(did) == {"isolate", "kill", "drop-reply", "half-open"}
+    assert "replies on" in did["drop-reply"]
+    assert did["half-open"].startswith(("closed one side of", "dropped"))
+    judged = hearsay_here("check", run.journal, "--workload", "append", "--json")
+    assert json.loads(judged.stdout)["verdict"] == "valid"

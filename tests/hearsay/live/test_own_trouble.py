@@ -1,0 +1,223 @@
+"""Hearsay's own trouble ends a live run with exit code 4 or 2; it is never the system's verdict."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import socket
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, NoReturn
+
+import pytest
+
+from hearsay import Call, Node, Ok, Outcome, Read, System, in_steps
+from hearsay.campaign import work
+from hearsay.campaign.records import Ran
+from hearsay.campaign.spec import CampaignBudget
+from hearsay.campaign.task import Task
+from hearsay.cli.failures import explain_failure
+from hearsay.driver.planning import live_options
+from hearsay.judged_run import JudgedRun, judged_live
+from hearsay.live import run as live
+from hearsay.live.loop_errors import LoopErrors
+from hearsay.nemesis.proxy.connection import Connection
+from hearsay.runs.resolve import read_options
+from hearsay.runs.store import CAMPAIGNS, RunStore
+from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.errors import OutOfControl, ProcessFailed
+from hearsay.systems import client, processes
+from hearsay.systems.log_alarms import LogWatch
+from hearsay.systems.processes import OwnSystem
+from hearsay.workloads.generators.base import Stagger
+
+pytestmark = pytest.mark.live
+
+LISTENS = """
+import os, socket, sys
+if os.path.exists("broken"):
+    sys.exit("my files are broken")
+server = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+while True:
+    server.accept()[0].close()
+"""
+FAULT = '[[fault]]\nat = 0.05\nlasts = 0.1\nkind = "{}"\ntarget = "all"\n'
+
+
+class Idle(System):
+    """A node that only listens.  It is its own client, and that reads nothing but ``None``."""
+
+    def command(self, node: Node) -> list[str]:
+        return [sys.executable, "-S", "-c", LISTENS, str(node.port())]
+
+    def connect(self, node: Node) -> Idle:
+        socket.create_connection((node.host, node.port())).close()
+        return self
+
+    def call(self, call: Call) -> Outcome:
+        return in_steps(call, lambda _: None) if isinstance(call, Read) else Ok()
+
+    def close(self) -> None: ...
+
+
+def run(folder: Path, system: System, fault: str = "kill") -> JudgedRun:
+    (schedule := folder / "faults.toml").write_text(FAULT.format(fault))
+    typed = {"system": "x.py", "nodes": 1, "time": 1, "workload": "set", "schedule": str(schedule)}
+    config = live_options(1, read_options(typed))
+    return judged_live(RunStore(folder / "runs"), config, check_seconds=60, system=system)
+
+
+def failure_of(folder: Path, system: System, fault: str = "kill") -> tuple[str, int]:
+    """Return the message and the exit code of a run that must end without a verdict."""
+    with pytest.raises(Exception) as failed:  # noqa: PT011  The caller looks at what it is.
+        run(folder, system, fault)
+    assert not list(folder.rglob("verdict.json"))
+    return explain_failure(failed.value)
+
+
+def broken(*_: object, **__: object) -> NoReturn:
+    raise AttributeError("it is broken")
+
+
+@pytest.fixture(autouse=True)
+def tracebacks_stay_here(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+
+
+@pytest.mark.parametrize(
+    ("owner", "name"),
+    [
+        (Connection, "open"),
+        (LogWatch, "look"),
+        (client, "_outcome_in"),
+        (Stagger, "next"),
+    ],
+    ids=["callback", "background task", "call", "generator"],
+)
+def test_an_exception_in_hearsay_ends_the_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, owner: object, name: str
+) -> None:
+    monkeypatch.setattr(owner, name, broken)
+    said, code = failure_of(tmp_path, Idle())
+    assert code == 4
+    assert "a bug in Hearsay" in said
+    assert "it is broken" in said
+
+
+async def test_what_asyncio_reports_about_itself_ends_nothing() -> None:
+    loop = asyncio.get_running_loop()
+    with LoopErrors():
+        loop.call_exception_handler({"message": "never retrieved", "exception": OSError()})
+        loop.call_exception_handler({"message": "destroyed but pending"})
+
+
+@pytest.mark.parametrize(
+    ("method", "fault"),
+    [("kill", "kill"), ("pause", "pause"), ("resume", "pause")],
+    ids=["kill", "pause", "resume"],
+)
+def test_a_users_fault_that_raises_is_bad_input(tmp_path: Path, method: str, fault: str) -> None:
+    def refuse(*_: object) -> NoReturn:
+        raise PermissionError("not allowed")
+
+    methods: dict[str, Any] = {"pause": lambda *_: None, "resume": lambda *_: None, method: refuse}
+    said, code = failure_of(tmp_path, type("Refusing", (Idle,), methods)(), fault)
+    assert code == 2
+    assert "PermissionError: not allowed" in said
+
+
+class Elsewhere(Idle):
+    """A node that Hearsay did not start, and that goes on listening when it is killed."""
+
+    command = System.command  # type: ignore[assignment]
+
+    def __init__(self, port: int) -> None:
+        self.port, self.orders = port, list[str]()
+
+    def address(self, node: Node) -> str:
+        return f"{node.host}:{self.port}"
+
+    def kill(self, node: Node) -> None:
+        self.orders.append(f"kill {node.name}")
+
+    def start(self, node: Node) -> None:
+        self.orders.append(f"start {node.name}")
+
+
+def test_a_kill_that_kills_nothing_ends_the_run_and_is_undone(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(processes, "SILENCE_MAX_S", 0)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        system = Elsewhere(server.getsockname()[1])
+        said, code = failure_of(tmp_path, system)
+    assert code == 4
+    assert "n0 was killed, but something still listens" in said
+    assert system.orders == ["kill n0", "start n0"]
+
+
+def test_a_process_that_survives_its_kill_ends_the_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def survives(pid: int) -> NoReturn:
+        raise OutOfControl(f"process {pid} survived SIGKILL")
+
+    monkeypatch.setattr(tree, "kill", survives)
+    said, code = failure_of(tmp_path, Idle())
+    assert code == 4
+    assert "survived SIGKILL" in said
+
+
+def test_a_system_that_never_settles_at_its_start_is_not_judged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Leaderless(Idle):
+        def unsettled(self, nodes: Sequence[Node]) -> str:
+            return f"{nodes[0].name} knows no leader"
+
+    monkeypatch.setattr(live, "FIRST_SETTLING_MAX_S", 0)
+    said, code = failure_of(tmp_path, Leaderless())
+    assert code == 4
+    assert "nothing was tested: n0 knows no leader" in said
+
+
+def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -> None:
+    class Uninstalled(Idle):
+        def command(self, node: Node) -> list[str]:
+            (program := node.directory / "python").symlink_to(Path(sys.executable).resolve())
+            return [str(program), *super().command(node)[1:]]
+
+        def kill(self, node: Node) -> None:
+            (node.directory / "python").unlink()
+
+    said, code = failure_of(tmp_path, Uninstalled())
+    assert code == 4
+    assert "cannot run n0" in said
+
+
+async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
+    deaths: list[object] = []
+    async with OwnSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
+        system.on_death = lambda *death: deaths.append(death)
+        await system.kill(*system.nodes)
+        (tmp_path / "n0" / "broken").touch()
+        with pytest.raises(ProcessFailed):
+            await system.start(*system.nodes)
+    assert "did not start again" in str(deaths)
+    assert "my files are broken" in str(deaths)
+
+
+def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (campaign := tmp_path / CAMPAIGNS / "c").mkdir(parents=True)
+    (campaign / "campaign.json").touch()
+    place = work.WorkerSettings(
+        store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
+    )
+    monkeypatch.setattr(work, "judged_live", broken)
+    ran = work.perform(place, work.Run(task=Task(number=0, live=True, seed=1, given={})))
+    assert isinstance(ran, Ran)
+    assert ran.verdict == "environment"
+    assert "a bug in Hearsay: AttributeError: it is broken" in ran.sentence

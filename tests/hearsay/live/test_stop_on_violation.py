@@ -1,0 +1,74 @@
+"""A run can be stopped at its first violation, and is stopped only once."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
+from hearsay.checker.models.register import CasRegister
+from hearsay.checker.verdict import Invalid
+from hearsay.driver.driver import Phase
+from hearsay.histories.call import Ok, Read, Write
+from hearsay.histories.cluster.event import Completed, Event, Invoked
+from hearsay.histories.op import Nanos, ProcessId
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
+from hearsay.live.stop_on_violation import StopOnViolation, monitor_for
+from hearsay.workloads.catalogue import workload
+
+
+class Onlooker:
+    def __init__(self) -> None:
+        self.events: list[Event] = []
+
+    def saw(self, event: Event) -> None:
+        self.events.append(event)
+
+    def entered(self, phase: Phase, over: Nanos) -> None:
+        raise AssertionError(phase, over)
+
+
+def test_the_run_is_stopped_once_and_the_watcher_sees_everything() -> None:
+    onlooker = Onlooker()
+    reasons: list[str] = []
+    monitor = LinearizabilityMonitor(CasRegister(), Budget())
+    stopper = StopOnViolation(onlooker, monitor, reasons.append)
+    one, two = ProcessId(0), ProcessId(1)
+    events: list[Event] = [
+        Invoked(time=Nanos(1), op=0, process=one, call=Write("x", 1)),
+        Completed(time=Nanos(2), op=0, process=one, outcome=Ok()),
+        Invoked(time=Nanos(3), op=1, process=two, call=Read("x")),
+        Completed(time=Nanos(4), op=1, process=two, outcome=Ok((None,))),
+    ]
+    for event in events:
+        stopper.saw(event)
+    assert reasons == []
+    for number in range(2, 5):
+        stopper.saw(Invoked(time=Nanos(10 * number), op=number, process=one, call=Read("x")))
+        stopper.saw(
+            Completed(time=Nanos(10 * number + 1), op=number, process=one, outcome=Ok((1,)))
+        )
+    assert len(reasons) == 1
+    assert "key x: process 1: read x -> nil" in reasons[0]
+    assert len(onlooker.events) == 10
+
+
+@pytest.mark.parametrize(("bug", "stopped"), [("stale-read", 1), (None, 0)])
+def test_a_simulated_run_is_stopped_if_and_only_if_it_is_bad(bug: str | None, stopped: int) -> None:
+    plan = draw_plan(3, {"workload": "register", "faults": ("partition",), "bug": bug})
+    run = simulate(plan)
+    is_bad = isinstance(run.verdicts(Budget())["linearizable"], Invalid)
+    assert is_bad == bool(stopped), "another seed is needed"
+    reasons: list[str] = []
+    stopper = StopOnViolation(
+        Onlooker(), monitor_for("register", workload("register").checkers()), reasons.append
+    )
+    seen = 0
+    for event in run.events:
+        stopper.saw(event)
+        seen += not reasons
+    assert len(reasons) == stopped
+    if stopped:
+        assert "is impossible: after the" in reasons[0]
+        assert seen < len(run.events) - 100, "long before the end"

@@ -1,0 +1,92 @@
+"""Tests of writing a stored run's report; a failure to write it never changes the verdict."""
+
+from __future__ import annotations
+
+import errno
+from pathlib import Path
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.judging.analysis import Analysis, analyze
+from hearsay.lab.exploration.swarm import draw_plan
+from hearsay.lab.simulated.run import simulate
+from hearsay.report import from_run
+from hearsay.report.from_run import CAPTURED, communication, store_verdict
+from hearsay.runs.store import RunDirectory, RunStore
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.stored import store_run
+
+PLAN = draw_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
+
+
+@pytest.fixture(scope="module")
+def stored(tmp_path_factory: pytest.TempPathFactory) -> tuple[RunStore, RunDirectory, Analysis]:
+    store = RunStore(tmp_path_factory.mktemp("runs"))
+    run = store_run(store.root, simulate(PLAN))
+    return store, run, analyze(run, Budget())
+
+
+def test_a_simulated_run_is_asked_again_for_its_messages(
+    stored: tuple[RunStore, RunDirectory, Analysis],
+) -> None:
+    _, run, analysis = stored
+    talk = communication(run, analysis)
+    messages, routes = talk.messages, talk.routes
+    assert messages.remark.startswith(CAPTURED)
+    assert "gossip" in {arrow.kind for arrow in messages.arrows}, "which traces do not tell"
+    assert any("answered" in trail for trail in routes.values())
+
+
+def test_where_other_code_simulated_it_traces_tell_what_they_can(
+    stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, run, analysis = stored
+    other = draw_plan(12, {"workload": "register", "nodes": 3, "time_s": 6.0})
+    monkeypatch.setattr(from_run, "read_plan", lambda _: other)
+    talk = communication(run, analysis)
+    messages, routes = talk.messages, talk.routes
+    assert messages.remark.startswith("Nodes do not record messages")
+    assert {"client", "entries"} <= {arrow.kind for arrow in messages.arrows}
+    assert "gossip" not in {arrow.kind for arrow in messages.arrows}
+    assert any("acknowledged by" in trail for trail in routes.values())
+
+
+def test_a_report_without_messages_is_a_report(
+    stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object) -> None:
+        raise RuntimeError("nobody listens today")
+
+    store, run, analysis = stored
+    monkeypatch.setattr(from_run, "capture", refuse)
+    assert store_verdict(store, run, analysis).report == str(run.report)
+    assert "nobody listens today" in run.report.read_text(encoding="utf-8")
+
+
+def test_a_report_that_cannot_be_written_leaves_the_verdict(
+    stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(path: Path, _: bytes) -> None:
+        raise OSError(28, "No space left on device", str(path))
+
+    store, run, analysis = stored
+    run.verdict.unlink(missing_ok=True)
+    monkeypatch.setattr(from_run, "replace_file", full)
+    done = store_verdict(store, run, analysis)
+    assert "No space left on device" in done.report
+    assert run.read_verdict() == done.analysis.verdict
+
+
+def test_a_run_in_a_read_only_store_gets_its_verdict(
+    stored: tuple[RunStore, RunDirectory, Analysis], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def read_only(path: Path, *_: object) -> None:
+        raise OSError(errno.EROFS, "Read-only file system", str(path))
+
+    _, run, _ = stored
+    monkeypatch.setattr(from_run, "write_verdicts", read_only)
+    done = hearsay_here("check", run.path)
+    assert done.returncode == 0, done
+    assert "Valid: " in done.stdout
+    assert f"not saved: {run.verdict}: Read-only file system" in done.stdout

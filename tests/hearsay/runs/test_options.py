@@ -1,0 +1,169 @@
+"""Options of a run are declared once, spelled alike everywhere, and part of the replay command."""
+
+from __future__ import annotations
+
+import shlex
+import tomllib
+from pathlib import Path
+
+import msgspec
+import pytest
+from typer.main import get_command
+
+from hearsay.campaign.spec import Matrix, combinations
+from hearsay.cli.main import app
+from hearsay.driver.planning import live_options
+from hearsay.errors import BadInput
+from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.record import as_of
+from hearsay.runs.resolve import check_options, clients_of, read_options, workload_of
+from hearsay.runs.store import RunDirectory
+from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.client_options import Contact
+from hearsay.workloads.peers import PEERS
+from tests.hearsay.runs.test_store import record
+
+EVERY = RunOptions(
+    workload="append",
+    system="mine.py:SYSTEM",
+    settings={"isolation": "serializable", "url": "a=b"},
+    condition="sequential",
+    consistency_model="serializable",
+    nodes=5,
+    faults=("kill", "partition"),
+    at_once=2,
+    schedule="faults.toml",
+    time_s=12.5,
+    concurrency=7,
+    rate_hz=20.0,
+    operation_timeout_ms=700,
+    reads="lease",
+    options={"reads-percent": 40, "clients": "roaming"},
+    bug="stale-read",
+    tls=True,
+    seed=8,
+)
+"""Run options in which every field differs from its default."""
+
+TYPED = {one.identifier for one in OPTIONS.values()}
+
+
+def test_the_replay_command_says_every_choice() -> None:
+    # Parsed as the command line parses it, the command gives the same options again.
+    typed = get_command(app).commands["run"].make_context("run", shlex.split(EVERY.command())[2:])  # type: ignore[attr-defined]
+    again = {name: value for name, value in typed.params.items() if name in TYPED}
+    assert RunOptions(**read_options(again)) == EVERY
+    forgotten = [one.field for one in OPTIONS.values() if getattr(EVERY, one.field) == one.default]
+    assert not forgotten, "give these options another value than their default in EVERY"
+
+
+def test_commands_and_campaigns_take_the_same_options() -> None:
+    commands = get_command(app).commands  # type: ignore[attr-defined]
+    drawn = {one.identifier for one in OPTIONS.values() if not one.only_live} - {"seed"}
+    assert {one.name for one in commands["run"].params} >= TYPED
+    assert drawn <= {one.name for one in commands["simulate"].params}
+    assert {*TYPED} - {"seed"} <= {*Matrix.__struct_fields__}
+
+
+@pytest.mark.parametrize("value", ['"burst=2"', '["burst=2"]', "{ burst = 2 }"])
+def test_the_marker_and_campaigns_take_name_and_value_in_the_same_forms(value: str) -> None:
+    typed = tomllib.loads(f"option = {value}\nset = {value}")
+    expected = {"options": {"burst": 2}, "settings": {"burst": "2"}}
+    assert read_options(typed) == expected
+    matrix = msgspec.convert({"world": "live", "seeds": "1", **typed}, Matrix)
+    assert combinations(matrix) == [{"workload": "register", **expected}]
+
+
+@pytest.mark.parametrize("value", [2, [2]])
+def test_name_and_value_in_another_form_are_refused(value: object) -> None:
+    with pytest.raises(BadInput, match=r"--option: .* is not of the form NAME=VALUE"):
+        read_options({"option": value})
+
+
+@pytest.mark.parametrize("reads", ["lease", "local"])
+def test_other_reads_than_linearizable_are_in_the_replay_command(reads: str) -> None:
+    config = RunOptions(seed=1, reads=reads)
+    check_options(config)
+    assert f"--reads {reads}" in config.command()
+    assert "--reads" not in RunOptions(seed=1).command()
+
+
+def test_unknown_reads_are_refused_by_name() -> None:
+    with pytest.raises(BadInput, match="--reads: 'stale' is not one of linearizable, local, lease"):
+        check_options(RunOptions(seed=1, reads="stale"))
+
+
+def test_options_are_in_the_replay_command() -> None:
+    config = RunOptions(seed=1, options={"reads-percent": 90, "clients": "roaming"})
+    check_options(config)
+    assert "--option reads-percent=90 --option clients=roaming" in config.command()
+    assert "--option" not in RunOptions(seed=1).command()
+
+
+def test_options_reach_the_workload_and_its_clients() -> None:
+    config = RunOptions(
+        seed=1, workload="list", options={"reads-percent": 90, "clients": "roaming"}
+    )
+    assert getattr(workload_of(config).options, "reads_percent") == 90  # noqa: B009
+    assert clients_of(config).clients is Contact.ROAMING
+
+
+@pytest.mark.parametrize("name", PEERS)
+def test_a_workload_may_have_the_name_that_another_tool_gives_it(name: str) -> None:
+    config = RunOptions(seed=1, **read_options({"workload": name}))
+    check_options(config)
+    assert config.workload in WORKLOADS
+    assert RunOptions(seed=1, **read_options({"workload": config.workload})).options == {}
+
+
+def test_options_that_are_given_come_before_those_of_another_tool() -> None:
+    given = read_options({"workload": "pn-counter", "options": ["reads-percent=40"]})
+    assert given["workload"] == "counter"
+    assert given["options"]["reads-percent"] == 40
+    assert given["options"]["decrements-percent"] == 50
+
+
+@pytest.mark.parametrize(
+    ("config", "problem"),
+    [
+        (RunOptions(seed=1, workload="poetry"), "--workload: 'poetry' is not one of register, "),
+        (
+            RunOptions(seed=1, options={"colour": 3}),
+            "--option: colour: unknown option; register has",
+        ),
+        (
+            RunOptions(seed=1, options={"keys-active": 0}),
+            "--option: keys-active: 0 is not in the range 1 to",
+        ),
+        (
+            RunOptions(seed=1, options={"retries": "ever"}),
+            "--option: retries: 'ever' is not one of",
+        ),
+        (
+            RunOptions(seed=1, system="mine.py", options={"retries": "none"}),
+            "--option retries: works only with Hearsay's own cluster",
+        ),
+    ],
+)
+def test_options_that_cannot_be_are_refused_by_name(config: RunOptions, problem: str) -> None:
+    with pytest.raises(BadInput) as caught:
+        check_options(config)
+    assert str(caught.value).startswith(problem)
+
+
+def test_clients_of_a_run_from_before_there_were_options_repeat_requests(tmp_path: Path) -> None:
+    old = msgspec.structs.replace(record(), schema_version=1)
+    run = RunDirectory(tmp_path)
+    run.record.write_bytes(msgspec.json.encode(old))
+    assert run.read_record().config.options == {"retries": "exactly-once"}
+    run.record.write_bytes(msgspec.json.encode(msgspec.structs.replace(old, schema_version=2)))
+    assert run.read_record().config.options == {}
+    chosen = RunOptions(seed=1, options={"retries": "none"})
+    assert as_of(1, chosen) == chosen
+
+
+def test_a_single_node_has_no_links_to_cut_unless_somebody_asks() -> None:
+    assert live_options(1, {"nodes": 1}).faults == ("kill", "pause")
+    assert live_options(1, {"nodes": 3}).faults == RunOptions(seed=1).faults
+    with pytest.raises(BadInput, match="--faults: partition needs at least 2 nodes"):
+        live_options(1, {"nodes": 1, "faults": ("partition",)})

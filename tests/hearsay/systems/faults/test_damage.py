@@ -1,0 +1,173 @@
+"""A user's node with damaged files may refuse to start, but must not serve the damaged data."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from hearsay.histories.call import Add, Ok, Read
+from hearsay.histories.op import ProcessId
+from hearsay.nemesis.fault import FillDisk, FlipBit, LosePower, TearLog
+from hearsay.nemesis.inject import inject, undo
+from hearsay.nemesis.target import All, Named
+from hearsay.system_under_test.control import DiskFaulty
+from hearsay.system_under_test.names import NodeId
+from hearsay.systems.faults.syncs import build_library
+from hearsay.systems.file import load_system
+from hearsay.systems.interface.settings import with_settings
+from hearsay.systems.processes import OwnSystem
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.processes import ROOT
+
+pytestmark = pytest.mark.live
+
+SYSTEM = ROOT / "tests" / "hearsay" / "systems" / "sets_on_disk.py"
+ELEMENTS = range(1, 50)
+
+
+class Watched(OwnSystem):
+    """A system with helpers to read the set at key "k1" on a node, and to add elements to it.
+
+    ``deaths`` gets a string with the node's name and exit status whenever a node's process dies.
+    """
+
+    deaths: tuple[str, ...] = ()
+
+    async def read(self, node: int) -> tuple[int, ...]:
+        client = self.client(ProcessId(0), node)
+        outcome = await client.call(Read("k1"))
+        await client.close()
+        assert isinstance(outcome, Ok), outcome
+        (elements,) = outcome.values
+        assert isinstance(elements, tuple)
+        return tuple(int(element or 0) for element in elements)
+
+    async def add(self, node: int, *elements: int) -> bool:
+        """Add ``elements`` to the set on ``node``; return whether all were acknowledged."""
+        client = self.client(ProcessId(0), node)
+        outcomes = [await client.call(Add("k1", element)) for element in elements]
+        await client.close()
+        return all(isinstance(outcome, Ok) for outcome in outcomes)
+
+
+@asynccontextmanager
+async def sets(
+    tmp_path: Path, nodes: int = 1, *, powered: bool = False, **settings: str
+) -> AsyncIterator[Watched]:
+    system = with_settings(load_system(str(SYSTEM)), settings)
+    recorder = build_library(tmp_path / "nodes" / "syncs") if powered else None
+    made = Watched(system, nodes, tmp_path / "nodes", random.Random(1), recorder=recorder)
+    async with made as running:
+
+        def died(node: str, status: str, _: tuple[str, ...]) -> None:
+            running.deaths += (f"{node} {status}",)
+
+        running.on_death = died
+        for number in range(nodes):
+            assert await running.add(number, *ELEMENTS)
+        yield running
+        assert running.deaths == ()
+
+
+async def test_a_node_that_refuses_damaged_files_gets_them_mended(tmp_path: Path) -> None:
+    async with sets(tmp_path) as system:
+        flipped = await inject(FlipBit(All()), system, random.Random(1))
+        assert flipped.effect
+        assert "flipped bit" in flipped.detail
+        did = await undo(flipped, system)
+        assert did.effect
+        assert did.words.startswith("n0 refused to start, so the damage was undone: n0 ended with")
+        assert did.words.endswith("is damaged"), "the node's last line"
+        assert await system.read(0) == tuple(ELEMENTS)
+
+
+async def test_a_node_without_checksums_serves_the_damage(tmp_path: Path) -> None:
+    async with sets(tmp_path, checksums="no") as system:
+        flipped = await inject(FlipBit(All()), system, random.Random(1))
+        assert (await undo(flipped, system)).words == "n0 started despite its damaged files"
+        assert await system.read(0) != tuple(ELEMENTS)
+
+
+async def test_only_a_minority_has_damaged_files(tmp_path: Path) -> None:
+    async with sets(tmp_path, nodes=3, checksums="no") as system:
+        first = await inject(FlipBit(Named((NodeId("n1"),))), system, random.Random(1))
+        await undo(first, system)
+        second = await inject(FlipBit(Named((NodeId("n2"),))), system, random.Random(1))
+        assert "skipped, because files of n1 are already damaged" in second.detail
+        did = await undo(second, system)
+        assert did.effect is False
+        assert did.words == second.detail
+        assert await system.read(2) == tuple(ELEMENTS)
+
+
+async def test_an_unfinished_write_is_cut_off(tmp_path: Path) -> None:
+    async with sets(tmp_path) as system:
+        torn = await inject(TearLog(All()), system, random.Random(1))
+        assert "of an unfinished write at the end of sets.log" in torn.detail
+        assert (await undo(torn, system)).effect
+        assert await system.read(0) == tuple(ELEMENTS)
+
+
+async def test_a_loss_of_power_takes_what_was_not_synced(tmp_path: Path) -> None:
+    async with sets(tmp_path, powered=True, syncs="no") as system:
+        lost = await inject(LosePower(All()), system, random.Random(1))
+        assert (
+            lost.detail == f"lost {12 * len(ELEMENTS)} bytes of sets.log, which had not been synced"
+        )
+        await undo(lost, system)
+        assert await system.read(0) == ()
+
+
+async def test_a_loss_of_power_takes_nothing_that_was_synced(tmp_path: Path) -> None:
+    async with sets(tmp_path, powered=True) as system:
+        lost = await inject(LosePower(All(), torn=True), system, random.Random(1))
+        assert lost.detail == "lost nothing, because all was synced"
+        assert lost.effect
+        await undo(lost, system)
+        assert await system.read(0) == tuple(ELEMENTS)
+
+
+async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> None:
+    async with sets(tmp_path, powered=True) as system:
+        assert not isinstance(system, DiskFaulty), "nothing else happens to its disk"
+        unused = await inject(FillDisk(All()), system, random.Random(1))
+        assert (await undo(unused, system)).effect is False
+        full = await inject(FillDisk(All()), system, random.Random(1))
+        assert not await system.add(0, 50)
+        did = await undo(full, system)
+        assert did.effect
+        assert did.words == "repaired the disk of n0; calls that failed for lack of room: 1"
+        assert await system.add(0, 51)
+        assert await system.read(0) == (*ELEMENTS, 51)
+
+
+async def test_a_node_may_end_when_its_disk_is_full(tmp_path: Path) -> None:
+    async with sets(tmp_path, powered=True, stays="no") as system:
+        full = await inject(FillDisk(All()), system, random.Random(1))
+        assert not await system.add(0, 50)
+        assert (await undo(full, system)).words.endswith("room: 1; n0 had exited by then")
+        assert await system.read(0) == tuple(ELEMENTS)
+
+
+@pytest.mark.parametrize(
+    ("fault", "careless"),
+    [
+        ("power", "syncs"),
+        pytest.param("flip-bit", "checksums", marks=pytest.mark.deep),
+        pytest.param("tear,flip-bit", "", marks=pytest.mark.deep),
+    ],
+)
+def test_a_run_catches_a_store_that_is_careless_with_its_disk(
+    tmp_path: Path, fault: str, careless: str
+) -> None:
+    done = hearsay_here(
+        *("run", "--system", SYSTEM, "--nodes", "1", "--workload", "set-full"),
+        *(("--set", f"{careless}=no") if careless else ()),
+        *("--faults", fault, "--time", "6", "--seed", "1", "--store", tmp_path),
+    )
+    assert done.returncode == (1 if careless else 0), done
+    assert ("lost-element" in done.stdout) == bool(careless)

@@ -1,0 +1,85 @@
+"""Each bundled system loads, has a short file, and reports any program that is not installed."""
+
+from __future__ import annotations
+
+import importlib.util
+from pathlib import Path
+
+import pytest
+
+from hearsay import Node
+from hearsay.errors import BadInput
+from hearsay.systems.file import bundled, load_system
+from hearsay.systems.interface import programs
+from hearsay.systems.interface.settings import with_settings
+from hearsay.systems.user_code import Raised, in_time
+
+LINES_MAX = 150
+DRIVERS = {
+    "mariadb": "pymysql",
+    "postgres": "psycopg",
+    "postgres_failover": "psycopg",
+    "redis": "redis",
+}
+PACKAGES = {
+    "etcd": "etcd-server",
+    "etcd_lock": "etcd-server",
+    "mariadb": "mariadb-server",
+    "postgres": "postgresql",
+    "postgres_failover": "postgresql",
+    "redis": "redis-server",
+}
+
+
+def node(directory: Path) -> Node:
+    ports = {"client": 1, "peer": 2, "redis": 3, "sentinel": 4}
+    members = {"n0": {name: f"127.0.0.1:{port}" for name, port in ports.items()}}
+    return Node(name="n0", ports=ports, directory=directory, members=members)
+
+
+def test_every_file_is_short() -> None:
+    assert set(bundled()) == {*PACKAGES, "maelstrom"}
+    for path in bundled().values():
+        assert len(path.read_text(encoding="utf-8").splitlines()) <= LINES_MAX, path
+
+
+@pytest.mark.parametrize("name", PACKAGES)
+def test_a_system_names_what_is_not_installed(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if name in DRIVERS and importlib.util.find_spec(DRIVERS[name]) is None:
+        extra = name.partition("_")[0]
+        with pytest.raises(BadInput, match=rf"{DRIVERS[name]} is not .*'hearsay\[{extra}\]'"):
+            load_system(name)
+        return
+    monkeypatch.setenv("PATH", "")
+    monkeypatch.setattr(programs, "_PLACES", ())
+    with pytest.raises(Raised, match=f"apt install {PACKAGES[name]}") as raised:
+        in_time(load_system(name).command, node(tmp_path), seconds=5)
+    # The error points to a line of the system's file, even though that file is part of Hearsay.
+    assert f"bundled/{name.partition('_')[0]}.py:" in str(raised.value)
+
+
+def test_maelstrom_asks_for_the_program_to_run(tmp_path: Path) -> None:
+    with pytest.raises(Raised, match=r"no node program was given; name it with --set bin="):
+        in_time(load_system("maelstrom").command, node(tmp_path), seconds=5)
+
+
+def test_etcd_promises_less_if_nodes_answer_reads_alone() -> None:
+    assert load_system("etcd").promises == "linearizable"
+    assert (
+        with_settings(load_system("etcd"), {"reads": "serializable"}).promises == "monotonic-reads"
+    )
+
+
+def test_a_program_is_found_where_debian_puts_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for version in ("14", "15"):
+        server = tmp_path / version / "bin" / "postgres"
+        server.parent.mkdir(parents=True)
+        server.touch(mode=0o755)
+    monkeypatch.setenv("PATH", "")
+    monkeypatch.setattr(programs, "_PLACES", (f"{tmp_path.relative_to('/')}/*/bin",))
+    newest = tmp_path / "15" / "bin" / "postgres"
+    assert programs.find_program("postgres", package="postgresql") == str(newest)

@@ -1,0 +1,145 @@
+"""A user's system must define all required members, and support the faults planned for a run."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hearsay import Client, Node, System
+from hearsay.driver.planning import live_options, plan_faults
+from hearsay.errors import BadInput
+from hearsay.runs.options import RunOptions
+from hearsay.runs.resolve import read_options
+from hearsay.systems.file import load_system, prepare, with_defaults
+
+
+class Base(System):
+    def connect(self, node: Node) -> Client:
+        raise NotImplementedError
+
+
+def method(_: object, node: Node) -> Any:
+    raise NotImplementedError(node)
+
+
+def system(**members: Any) -> System:
+    """Return a system whose class has these methods and attributes."""
+    made: System = type("Store", (Base,), members)()
+    return made
+
+
+def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
+    config = RunOptions(seed=1, system="store.py", faults=faults, **options)
+    return prepare(config, plan_faults(config), made)[1]
+
+
+@pytest.mark.parametrize(
+    ("members", "said"),
+    [
+        ({}, "Store needs exactly one of these methods"),
+        ({"command": method, "address": method}, "Store needs exactly one of these methods"),
+        ({"command": method, "start": method}, "only one of them can start nodes"),
+        ({"address": method, "pause": method}, "has pause(), and needs resume(), too"),
+        ({"command": method, "ports": "client"}, "Store.ports is 'client', not a tuple"),
+        ({"command": method, "files": "*.log"}, "Store.files is '*.log', not a tuple"),
+        ({"command": method, "log_alarms": "panic:"}, "Store.log_alarms is 'panic:', not a"),
+        ({"command": method, "refusals": "40001"}, "Store.refusals is '40001', not a tuple"),
+        ({"command": method, "refusals": KeyError}, "a tuple of one element needs a comma"),
+        ({"command": method, "files": ("../x",)}, "relative to the node's directory"),
+        ({"command": method, "log_alarms": ("(",)}, "log_alarms: '(' is not a regular expression"),
+        ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
+    ],
+)
+def test_an_incomplete_system_is_refused(members: dict[str, Any], said: str) -> None:
+    with pytest.raises(BadInput) as refused:
+        prepared(system(**members))
+    assert said in str(refused.value)
+
+
+def test_nodes_that_run_elsewhere_suffer_what_their_methods_allow() -> None:
+    bare = system(address=method)
+    prepared(bare, "slow", "reset", "partition")
+    with pytest.raises(BadInput) as refused:
+        prepared(bare, "partition", "kill")
+    assert "--faults: kill: Store runs outside Hearsay and has no kill(), start(), pause()" in str(
+        refused.value
+    )
+    able = system(address=method, kill=method, start=method)
+    prepared(able, "kill", "crash-loop")
+    for kind in ("pause", "skew", "terminate", "all"):
+        with pytest.raises(BadInput, match="Store runs outside Hearsay and has no pause"):
+            prepared(able, kind)
+
+
+def test_files_are_damaged_only_if_the_system_names_them() -> None:
+    for kind in ("flip-bit", "tear", "power"):
+        prepared(system(command=method, files=("*.log",)), kind)
+        with pytest.raises(BadInput, match="Store does not name the files to damage"):
+            prepared(system(command=method), kind)
+        with pytest.raises(BadInput, match="Store runs outside Hearsay"):
+            prepared(system(address=method, kill=method, start=method, files=("*.log",)), kind)
+
+
+def test_a_disk_can_be_full_where_hearsay_runs_the_node() -> None:
+    prepared(system(command=method), "fill-disk")
+    with pytest.raises(BadInput, match="Store runs outside Hearsay"):
+        prepared(system(address=method, kill=method, start=method), "fill-disk")
+
+
+def test_a_run_remembers_what_its_system_promises_and_how_it_was_set() -> None:
+    made = system(
+        command=method,
+        promises=property(lambda self: self.level),
+        level="sequential",
+        __annotations__={"level": str},
+    )
+    assert prepared(made).condition == "sequential"
+    assert prepared(made, settings={"level": "regular"}).condition == "regular"
+    assert prepared(made, condition="safe").condition == "safe"
+    assert "--condition sequential" in prepared(made).command()
+
+
+@pytest.mark.parametrize("where", ["checks/importing.py", "importing_too:system"])
+def test_a_system_may_import_the_modules_of_its_project(
+    where: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "checks").mkdir()
+    (tmp_path / "checks" / "importing.py").write_text("from beside_it import system")
+    (tmp_path / "checks" / "beside_it.py").write_text("from at_the_root import system")
+    (tmp_path / "importing_too.py").write_text("from at_the_root import system")
+    (tmp_path / "at_the_root.py").write_text(f"from {__name__} import Base\nsystem = Base()")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [one for one in sys.path if one])
+    assert isinstance(load_system(where), Base)
+
+
+def test_a_file_imports_its_neighbours_and_the_driver_whose_name_it_has(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    (tmp_path / "neighbour_of_colorsys.py").write_text(f"from {__name__} import Base")
+    file = tmp_path / "colorsys.py"
+    file.write_text(
+        "from colorsys import rgb_to_hsv\nfrom neighbour_of_colorsys import Base\nsystem = Base()"
+    )
+    assert load_system(str(file)) is load_system(str(file))
+    assert hasattr(sys.modules["colorsys"], "rgb_to_hsv")
+
+
+@pytest.mark.parametrize(
+    ("typed", "workload", "nodes"),
+    [
+        ({"nodes": None}, "mini", 1),
+        ({"nodes": 3, "workloads": "register"}, "register", 3),
+        ({"system": "etcd"}, "register", 3),
+    ],
+)
+def test_a_system_gives_the_defaults_of_its_runs(
+    typed: dict[str, Any], workload: str, nodes: int
+) -> None:
+    config = live_options(1, read_options(with_defaults({"system": "mariadb", **typed})))
+    assert (config.workload, config.nodes) == (workload, nodes)
+    assert f"--workload {workload} --system {config.system} --nodes {nodes}" in config.command()

@@ -1,0 +1,67 @@
+"""Tests of how the proxies tell whether a fault took effect.
+
+For example, a pause took effect only if the proxies saw no traffic from the paused node. A cut
+cannot take effect if the nodes have never used the proxies, so imposing it raises ``CannotBite``.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.nemesis.errors import CannotBite
+from hearsay.nemesis.proxy import control
+from hearsay.nemesis.proxy.control import ProxyLayer
+from hearsay.system_under_test.conditions import Cut
+from hearsay.system_under_test.control import CLIENTS, Link
+from hearsay.systems.links import Proxied
+from tests.nemesis.proxy.cluster import Cluster
+from tests.nemesis.proxy.conftest import cluster
+
+__all__ = ["cluster"]
+
+AB = Link("a", "b")
+
+
+class System(Proxied):
+    def __init__(self, layer: ProxyLayer) -> None:
+        self._proxies = layer
+        self._hides_calls = None
+
+
+async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Cluster) -> None:
+    system = System(cluster.layer)
+    await cluster.connect(CLIENTS, "b")
+    with pytest.raises(CannotBite, match=r"must use the addresses of Node\.address_of"):
+        await system.impose([AB], Cut())
+    await system.impose([AB, Link(CLIENTS, "b")], Cut())
+    await system.heal()
+    await cluster.connect("b", "c")
+    await system.impose([AB], Cut())
+    assert not (await system.lift([AB], Cut())).effect, "nobody wanted to send anything"
+
+
+async def test_a_connection_that_nobody_answers_proves_a_cut(cluster: Cluster) -> None:
+    for opener, cut in (("a", AB), ("b", AB)):
+        await cluster.layer.impose([cut], Cut())
+        near = await cluster.dial(opener, "b" if opener == "a" else "a")
+        await cluster.until(lambda: cluster.layer.connections > 0)
+        assert (await cluster.layer.lift([cut], Cut())).effect
+        await near.is_reset()
+
+
+async def test_who_was_paused_and_goes_on_talking_was_not_silent(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(control, "UNDER_WAY_S", 0.0)
+    near, far = await cluster.connect("a", "b")
+    near.send(b"before")
+    await far.hears(b"before")
+    assert cluster.layer.was_silent("a") is None
+    cluster.layer.expect_silence("a")
+    far.send(b"are you there?")
+    await near.hears(b"are you there?")
+    assert cluster.layer.was_silent("a") is True
+    cluster.layer.expect_silence("a")
+    near.send(b"!")
+    await far.hears(b"before!")
+    assert cluster.layer.was_silent("a") is False

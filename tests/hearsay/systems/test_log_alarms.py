@@ -1,0 +1,44 @@
+"""A log line that matches ``log_alarms`` is reported once, when the line is complete."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hearsay.systems.log_alarms import Alarm, LogWatch
+
+
+def test_each_pattern_is_reported_once_for_each_node(tmp_path: Path) -> None:
+    logs = {"n0": tmp_path / "n0.log", "n1": tmp_path / "n1.log"}
+    watch = LogWatch(logs, ("panic:", "corrupt(ed|ion)"))
+    assert list(watch.look()) == [], "there is no log yet"
+    logs["n0"].write_text("started\nall is well\npan")
+    assert list(watch.look()) == []
+    with logs["n0"].open("a") as log:
+        log.write("ic: out of range\npanic: again\n")
+    logs["n1"].write_text("found corruption at 12\npanic: too\n")
+    assert list(watch.look()) == [
+        Alarm(node="n0", line="panic: out of range", pattern="panic:"),
+        Alarm(node="n1", line="found corruption at 12", pattern="corrupt(ed|ion)"),
+        Alarm(node="n1", line="panic: too", pattern="panic:"),
+    ]
+    assert list(watch.look()) == []
+
+
+def test_what_is_skipped_is_never_reported(tmp_path: Path) -> None:
+    logs = {"n0": tmp_path / "n0.log"}
+    watch = LogWatch(logs, ("panic:",))
+    logs["n0"].write_text("panic: my files are damaged\n")
+    assert list(watch.look(later=("n0",))) == []
+    watch.skip("n0")
+    assert list(watch.look()) == []
+    with logs["n0"].open("a") as log:
+        log.write("panic: out of range\n")
+    assert [alarm.line for alarm in watch.look()] == ["panic: out of range"]
+
+
+def test_a_full_disk_is_no_alarm_if_a_fault_may_fill_it(tmp_path: Path) -> None:
+    log = tmp_path / "n0.log"
+    log.write_text("panic: No space left on device\npanic: out of range\n")
+    for may_lack_room, found in ((False, "No space left on device"), (True, "out of range")):
+        watch = LogWatch({"n0": log}, ("panic:",), may_lack_room=may_lack_room)
+        assert [alarm.line for alarm in watch.look()] == [f"panic: {found}"]

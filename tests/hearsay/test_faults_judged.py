@@ -1,0 +1,65 @@
+"""A run whose faults hit nothing is inconclusive, also when it is judged again from its files."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Cause, Inconclusive, Valid
+from hearsay.cli.inspecting.check import FileOptions, check_file
+from hearsay.exit_codes import ExitCode
+from hearsay.histories.cluster.event import FaultEnded
+from hearsay.judging.analysis import analyze
+from hearsay.lab.simulated.run import Plan, Simulated, simulate
+from hearsay.nemesis.fault import CrashAt, Fault, Isolate, Kill
+from hearsay.nemesis.schedule import Timed, arranged
+from hearsay.nemesis.target import Leader
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from hearsay.system_under_test.names import SECOND, Nanos
+from tests.hearsay.stored import store_run
+
+NEVER = CrashAt(Leader(), count=1_000_000)
+"""A crash that never happens: it is due after a million actions of the leader."""
+
+
+def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> Simulated:
+    config = RunOptions(seed=1, time_s=5, rate_hz=50, concurrency=5)
+    steps = [
+        Timed(at_ns=Nanos(SECOND * (1 + at)), duration_ns=Nanos(lasts_ns), fault=fault)
+        for at, fault in enumerate(faults)
+    ]
+    schedule = arranged(steps, 5 * SECOND)
+    return simulate(Plan(config=config, schedule=schedule, world=WorldOptions(nodes=3)))
+
+
+def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> None:
+    simulated = broken_by(NEVER)
+    verdicts = simulated.verdicts(Budget())
+    vain = verdicts["faults"]
+    assert isinstance(vain, Inconclusive)
+    assert vain.cause is Cause.NOTHING_TO_CHECK
+    assert "had no effect: no node reached the crash point" in vain.detail
+    run = store_run(tmp_path, simulated)
+    again = analyze(run, Budget())
+    assert again.verdicts["faults"] == vain
+    assert isinstance(again.verdict, Inconclusive)
+    as_file = check_file(run.journal, FileOptions(), Budget(), as_json=True)
+    assert as_file is ExitCode.INCONCLUSIVE
+
+
+def test_one_fault_that_took_effect_is_enough() -> None:
+    verdict = broken_by(NEVER, Kill(Leader())).verdicts(Budget())["faults"]
+    assert isinstance(verdict, Valid)
+    assert verdict.observed.used == 1
+
+
+def test_what_holds_until_the_end_tells_what_it_did_when_all_is_healed() -> None:
+    simulated = broken_by(Isolate(Leader()), lasts_ns=4 * SECOND)
+    (ended,) = (event for event in simulated.events if isinstance(event, FaultEnded))
+    assert ended.effect
+    assert ended.evidence.startswith("dropped ")
+
+
+def test_a_run_that_planned_no_fault_is_not_judged_by_it() -> None:
+    assert "faults" not in broken_by().verdicts(Budget())

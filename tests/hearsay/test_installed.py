@@ -1,0 +1,97 @@
+"""An ordinary installation works in an empty folder and beside a user's own packages."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from zipfile import ZipFile
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+GENERATED = shutil.ignore_patterns(".*", "__pycache__", "build", "node_modules", "*.egg-info")
+COMMAND = "from hearsay.cli.main import main; main()"
+OWN_TEST = """
+import checker, harness, workloads
+from hearsay import Ok, Read, Write
+
+def test_ours_and_theirs(hearsay_check):
+    assert (checker.MINE, harness.MINE, workloads.MINE) == (1, 1, 1)
+    assert Read("x") != Write("x", 1)
+    hearsay_check({history!r}, model="register")
+"""
+
+Run = Callable[..., "subprocess.CompletedProcess[str]"]
+
+
+def build_wheel(folder: Path) -> Path:
+    """Build Hearsay's wheel in ``folder``, and return its path."""
+    source = folder / "source"  # Build in a copy, because the build leaves files behind.
+    shutil.copytree(ROOT, source, symlinks=True, ignore=GENERATED)
+    build = ("wheel", "--no-deps", "--no-build-isolation", "--quiet", "--wheel-dir", folder, source)
+    subprocess.run([sys.executable, "-m", "pip", *build], check=True)
+    (wheel,) = folder.glob("*.whl")
+    return wheel
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Build the wheel and unpack it as an installer does."""
+    folder = tmp_path_factory.mktemp("wheel")
+    with ZipFile(build_wheel(folder)) as packed:
+        packed.extractall(folder / "site")
+    return folder / "site"
+
+
+@pytest.fixture
+def run(site: Path, tmp_path: Path) -> Run:
+    """Return a function that runs Python outside our source tree, in a new git repository.
+
+    Hearsay is imported from ``site``, the folder into which its wheel was unpacked.
+    """
+    subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
+
+    def run_here(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            [sys.executable, *arguments],
+            cwd=tmp_path,
+            env={**os.environ, "PYTHONPATH": str(site)},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+
+    return run_here
+
+
+@pytest.mark.deep
+def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_path: Path) -> None:
+    assert "/site/hearsay/" in run("-c", "import hearsay; print(hearsay.__file__)").stdout
+    hunted = run("-c", COMMAND, "zoo", "stale-read", "--hunts", "1")
+    assert hunted.returncode == 0, hunted
+    assert "random search caught 1 of 1 bug; directed schedules caught 1" in hunted.stdout
+    live = run("-c", COMMAND, "run", "--time", "1", "--faults", "none", "--seed", "1")
+    assert "report " in live.stdout, live
+    (record,) = tmp_path.glob("runs/*/*/run.json")
+    assert json.loads(record.read_text())["commit"] is None
+
+
+def test_a_project_with_packages_of_the_same_names_is_not_disturbed(
+    site: Path, run: Run, tmp_path: Path
+) -> None:
+    assert {path.name for path in site.iterdir() if path.suffix != ".dist-info"} == {"hearsay"}
+    for name in ("checker", "harness", "workloads", "tests"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "__init__.py").write_text("MINE = 1\n")
+    history = tmp_path / "history.txt"
+    history.write_text("0: write x 1 [0, 1]\n1: read x -> 1 [2, 3]\n")
+    (tmp_path / "tests" / "test_mine.py").write_text(
+        OWN_TEST.replace("{history!r}", repr(str(history)))
+    )
+    done = run("-m", "pytest", "-q")
+    assert "1 passed" in done.stdout, done

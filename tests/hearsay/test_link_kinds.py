@@ -1,0 +1,42 @@
+"""Every kind of link fault takes effect in simulated runs, ends, and harms no correct cluster."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Valid
+from hearsay.driver.planning import plan_faults
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.lab.simulated.run import Plan, simulate
+from hearsay.nemesis.fault import FlappingPrimary
+from hearsay.nemesis.faults.network import Imposed
+from hearsay.nemesis.kinds import KINDS, faults_of, variants_of
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import WorldOptions
+from tests.nemesis.fake_system import node_names
+
+ON_LINKS = [
+    kind
+    for kind in KINDS
+    if any(
+        isinstance(fault, Imposed | FlappingPrimary)
+        for fault in faults_of(variants_of(kind, node_names(5)))
+    )
+]
+
+
+@pytest.mark.parametrize("kind", ON_LINKS)
+def test_it_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
+    config = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
+    world = WorldOptions(nodes=config.nodes)
+    simulated = simulate(Plan(config=config, schedule=plan_faults(config), world=world))
+    began = [event for event in simulated.events if isinstance(event, FaultBegan)]
+    ended = [event.evidence for event in simulated.events if isinstance(event, FaultEnded)]
+    assert len(began) == len(ended) >= 2
+    # The evidence counts what was lost, and a slow link loses nothing.
+    if kind not in {"latency", "slow-partition"}:
+        assert any(re.search(r"[1-9]", evidence) for evidence in ended), ended
+    assert isinstance(simulated.verdict(Budget()), Valid)

@@ -1,0 +1,146 @@
+"""Hearsay deletes, damages and overwrites only what it made, and never through a link."""
+
+from __future__ import annotations
+
+import os
+import random
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from hearsay.campaign.conduct import sweep
+from hearsay.campaign.records import CampaignDirectory, Findings
+from hearsay.errors import BadInput
+from hearsay.runs.index import FILE_NAME, WORDS, RunFilter
+from hearsay.runs.options import RunOptions
+from hearsay.runs.pruning import prune
+from hearsay.runs.store import RunStore
+from hearsay.system_under_test.gossip_raft.runtime import configuration
+from hearsay.system_under_test.names import NodeId
+from hearsay.systems.faults.named_files import NamedFiles
+from tests.checker.verdicts import valid
+from tests.hearsay.cli.hearsay import hearsay_here
+from tests.hearsay.runs.test_index import INVALID, stored
+
+
+def contents(folder: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@pytest.fixture
+def outside(tmp_path: Path) -> Iterator[Path]:
+    """Return a folder of somebody else's, with a file and a run; fail if the test changes it."""
+    folder = tmp_path / "outside"
+    stored(folder, RunOptions(seed=3), valid())
+    (folder / "file").write_text("precious " * 100)
+    before = contents(folder)
+    yield folder
+    assert contents(folder) == before
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Path:
+    return tmp_path / "runs"
+
+
+@pytest.mark.parametrize("verdict", [None, *WORDS])
+@pytest.mark.parametrize("text", ['{"status": "done"}', "{}", "", '{"schema_version": 2}'])
+def test_pruning_spares_the_runs_of_other_programs(
+    store: Path, text: str, verdict: str | None
+) -> None:
+    for name in ("plain/run.json", "judged/run.json", "judged/verdict.json"):
+        (file := store / "register" / name).parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+        os.utime(file, (0, 0))
+    before = contents(store / "register")
+    stored(store, RunOptions(seed=1), valid())
+    prune(store, RunFilter(verdict=verdict), keep=0)
+    assert [run.seed for run in prune(store, RunFilter(), keep=0)] in ([], [1])
+    assert contents(store / "register") == before
+    assert not (store / "latest").is_symlink()
+
+
+def test_pruning_and_sweeping_follow_no_link(store: Path, outside: Path) -> None:
+    ours, theirs = stored(store, RunOptions(seed=1), valid()), RunStore(outside).find("latest")
+    (ours.path / "data").symlink_to(outside)
+    (store / "register" / "linked").symlink_to(theirs.path)
+    (store / "bank").symlink_to(theirs.path.parent)
+    (store / FILE_NAME).symlink_to(outside / "file")
+    assert [run.seed for run in prune(store, RunFilter(), keep=0)] == [1]
+    sweep(store, "nightly/1", Findings())
+    assert (store / "register" / "linked").exists()
+    assert (store / FILE_NAME).is_symlink()
+
+
+@pytest.mark.parametrize("link", ["nodes/elsewhere", "nodes/n0/data", "nodes/n0/deep/data"])
+def test_the_clean_up_of_a_run_follows_no_link(store: Path, outside: Path, link: str) -> None:
+    run = stored(store, RunOptions(seed=1), valid())
+    (run.nodes / "n0" / "deep").mkdir(parents=True)
+    (log := run.nodes / "n0" / "server.log").touch()
+    (run.path / link).symlink_to(outside)
+    run.drop_data()
+    assert list(log.parent.iterdir()) == [log]
+
+
+def test_the_clean_up_spares_nodes_that_were_moved_away(store: Path, outside: Path) -> None:
+    run = stored(store, RunOptions(seed=1), valid())
+    run.nodes.rmdir()
+    run.nodes.symlink_to(outside)
+    run.drop_data()
+
+
+def test_a_file_named_latest_stays(store: Path) -> None:
+    store.mkdir()
+    (store / "latest").write_text("v1.2")
+    (store / "latest-failed").mkdir()
+    stored(store, RunOptions(seed=1), INVALID)
+    assert (store / "latest").read_text() == "v1.2"
+
+
+def test_judging_a_run_again_writes_through_no_link(store: Path, outside: Path) -> None:
+    simulate = "simulate --seeds 0..9 --workload register --bug stale-read --failures 1 --jobs 1"
+    hearsay_here(*simulate.split(), cwd=store.parent)
+    run = RunStore(store).find("latest")
+    for file in (run.verdict, run.report):
+        file.unlink()
+        file.symlink_to(outside / "file")
+    assert hearsay_here("check", run.path, cwd=store.parent).returncode == 1
+    assert not run.report.is_symlink()
+
+
+def test_a_campaign_truncates_no_records_behind_a_link(tmp_path: Path, outside: Path) -> None:
+    with CampaignDirectory(tmp_path) as directory:
+        directory.records.symlink_to(outside / "file")
+        with pytest.raises(BadInput, match="is a link"):
+            directory.read_findings()
+
+
+def test_disk_faults_damage_nothing_behind_a_link(tmp_path: Path, outside: Path) -> None:
+    (node := tmp_path / "n0").mkdir()
+    (node / "wal").symlink_to(outside)
+    (node / "file").symlink_to(outside / "file")
+    (node / "second-name").hardlink_to(next(outside.glob("register/*/run.json")))
+    files, rng = NamedFiles(node, ("*", "wal/*")), random.Random(1)
+    assert (files.flip_bit(rng).effect, files.tear(rng).effect) == (False, False)
+    (node / "own").write_text("data " * 100)
+    assert files.flip_bit(rng).effect
+
+
+def test_an_export_overwrites_a_file_only_if_it_is_named(tmp_path: Path) -> None:
+    (tmp_path / "history.txt").write_text("0: write x 1 [0, 1]\n")
+    (theirs := tmp_path / "history.csv").write_text("precious")
+    export = ("export", "history.txt", "--to", "csv")
+    assert hearsay_here(*export, cwd=tmp_path).returncode == 2
+    assert theirs.read_text() == "precious"
+    assert hearsay_here(*export, "--out", theirs, cwd=tmp_path).returncode == 0
+
+
+@pytest.mark.parametrize("cluster", ["production", None])
+def test_cluster_up_spares_another_configuration(tmp_path: Path, cluster: str | None) -> None:
+    file = tmp_path / configuration.FILE_NAME
+    other = configuration.Configuration(file, cluster or "", {NodeId("n0"): "127.0.0.1:4711"}, None)
+    file.write_bytes(before := other.encode() if cluster else b"{}")
+    done = hearsay_here("cluster", "up", "--rebuild", "--data", tmp_path)
+    assert done.returncode == 2
+    assert file.read_bytes() == before

@@ -1,0 +1,42 @@
+"""Every mutant's shrunk run fails with the bug switched on, and passes with it off.
+
+``hearsay zoo --golden system_under_test/gossip_raft/mutants/shrunk`` writes these runs.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.lab.cli.zoo import SHRUNK
+from hearsay.lab.shrinking.regression import encode, read_regression
+from hearsay.lab.shrinking.shrink import story_of
+from tests.golden_files import GoldenFiles
+from tests.sampling import deep_after
+
+FILES = tuple(sorted(SHRUNK.glob("*.json")))
+
+
+@pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
+def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
+    regression = read_regression(path)
+    assert regression.config.bug == path.stem
+    assert regression.fails()
+
+
+@pytest.mark.parametrize("path", deep_after(5, FILES), ids=[path.stem for path in FILES])
+def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
+    assert not read_regression(path).accuses_correct_nodes()
+
+
+@pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
+def test_a_shrunk_run_is_told_as_it_goes(path: Path, tmp_path: Path, golden: GoldenFiles) -> None:
+    regression = read_regression(path)
+    told = replace(regression, story=story_of(regression.plan))
+    if told != regression:
+        golden.check(path, encode(told).decode())
+    again = tmp_path / path.name
+    again.write_bytes(encode(regression))
+    assert read_regression(again) == regression
